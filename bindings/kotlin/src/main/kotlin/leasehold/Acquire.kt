@@ -13,42 +13,47 @@ import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 import leasehold.internal.Operation
 
-/** Returns the handle of the caller's current span, if there is one. */
+/** Returns a new handle that also has the caller's current span, if there is one. */
 @Volatile
-internal var traceHook: (() -> Handle?)? = null
+internal var traceHook: ((Handle) -> Handle?)? = null
 
 /** An acquisition that has not started. [wrap] creates the result from the native lease. */
 internal class Attempt<L : Any>(
     private val handle: Handle,
-    private val message: Acquisition,
+    private val start: (Handle) -> Operation,
     private val lock: String?,
     private val wrap: (LeaseHandle) -> L,
 ) {
-    /** Returns null if the message does not wait and the lock is busy. */
-    suspend fun awaitOrNull(): L? {
+    constructor(handle: Handle, message: Acquisition, lock: String?, wrap: (LeaseHandle) -> L) :
+        this(handle, { it.acquire(message.name, payloadOf(message.json, message.bytes)) }, lock, wrap)
+
+    /** Returns null if the acquisition does not wait and the lock is busy. */
+    suspend fun awaitOrNull(take: (Operation) -> LeaseHandle? = Operation::takeLease): L? {
         currentCoroutineContext().ensureActive()
-        return execute(wrap) { Dispatcher.awaitDone(it) }
+        return execute(take, wrap) { Dispatcher.awaitDone(it) }
     }
 
-    fun blockOrNull(interruptible: Boolean = true): L? {
+    fun blockOrNull(interruptible: Boolean = true, take: (Operation) -> LeaseHandle? = Operation::takeLease): L? {
         if (interruptible) checkInterrupt()
-        return execute({ wrap(it.also(::recordBlockingAcquire)) }) { it.blockUntilDone(interruptible) }
+        return execute(take, { wrap(it.also(::recordBlockingAcquire)) }) { it.blockUntilDone(interruptible) }
     }
 
-    suspend fun await(): L = checkNotNull(awaitOrNull())
+    suspend fun await(): L = checkNotNull(awaitOrNull(Operation::takeGranted))
 
-    fun block(): L = checkNotNull(blockOrNull())
+    fun block(): L = checkNotNull(blockOrNull(take = Operation::takeGranted))
 
-    private inline fun execute(wrap: (LeaseHandle) -> L, waitFor: (Operation) -> Unit): L? {
-        val json = requireUnicode(message.json)
-        val traced = traceHook?.invoke()?.use(handle::join)
+    private inline fun execute(take: (Operation) -> LeaseHandle?, wrap: (LeaseHandle) -> L, waitFor: (Operation) -> Unit): L? {
+        val traced = traceHook?.invoke(handle)
         val nested = (traced ?: handle).withEnclosingLeases()
-        val operation = (nested ?: traced ?: handle).acquire(message.name, json)
-        nested?.close()
-        traced?.close()
+        val operation = try {
+            start(nested ?: traced ?: handle)
+        } finally {
+            nested?.close()
+            traced?.close()
+        }
         try {
             waitFor(operation)
-            return mapFailure(lock) { operation.takeLease() }?.let(wrap)
+            return mapFailure(lock) { take(operation) }?.let(wrap)
         } catch (error: Throwable) {
             // Releases a lease that was granted but will never reach the caller.
             operation.cancel()

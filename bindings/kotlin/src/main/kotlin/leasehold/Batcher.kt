@@ -26,6 +26,6 @@ public class Batcher internal constructor(private val client: Handle, spec: Spec
         return runWithLease(lease) { block(lease) }
     }
 
-    internal fun attempt(lock: Lock, tryOnly: Boolean? = null): Attempt<Lease> =
-        Attempt(handle, Protocol.batcherAcquire(lock.specFor(client), tryOnly), lock.name) { Lease(lock.name, it) }
+    internal fun attempt(lock: Lock, tryOnly: Boolean = false): Attempt<Lease> =
+        Lock(handle, lock.specFor(client)).attempt(tryOnly)
 }

@@ -37,7 +37,7 @@ public class DoubleBarrier internal constructor(
     override fun toString(): String = "<DoubleBarrier ${quote(name)} of $parties>"
 
     internal fun attempt(wait: String?): Attempt<BarrierGuard> =
-        Attempt(handle, Protocol.enterBarrier(spec.copy(wait = wait), parties), name) { BarrierGuard(name, it) }
+        Attempt(handle, Protocol.enterBarrier(spec.copy(options = spec.options.copy(wait = wait)), parties), name) { BarrierGuard(name, it) }
 }
 
 /** Membership of a [DoubleBarrier]. [leave] waits for the other members, and [release] does not. */

@@ -53,12 +53,4 @@ internal fun Handle.withEnclosingLeases(): Handle? = withLeases(ENCLOSING.get())
 /** Returns a handle that also has the enclosing leases, and those that this thread has acquired. */
 internal fun Handle.withThreadsLeases(): Handle = withLeases(ENCLOSING.get() + ACQUIRED.get()) ?: this
 
-/** A lease that this handle has stays the last. */
-private fun Handle.withLeases(leases: List<LeaseHandle>): Handle? = if (leases.isEmpty()) null else handleOf(leases).use { it.join(this) }
-
-/** Joins by halves, because each join copies both sides. */
-private fun handleOf(leases: List<LeaseHandle>): Handle {
-    val middle = leases.size / 2
-    if (middle == 0) return leases.single().toHandle()
-    return handleOf(leases.take(middle)).use { first -> handleOf(leases.drop(middle)).use(first::join) }
-}
+private fun Handle.withLeases(leases: List<LeaseHandle>): Handle? = if (leases.isEmpty()) null else under(leases)

@@ -20,14 +20,14 @@ internal class EventStream<T>(handle: Handle, private val topic: Topic<T>, priva
      * another `flow {}` would check for cancellation again, and lose the event.
      */
     fun asFlow(): Flow<T> = flow {
-        while (ready().awaitJson(lock).toBoolean()) {
+        while (ready().awaitResponse(lock).json.toBoolean()) {
             emit(Unit)
         }
     }.mapNotNull { subscription.tryNext() }.map { topic.decode(it) }
 
     /** Blocks until the next event. Returns null at the end of the stream. */
     fun nextBlocking(): T? {
-        while (ready().awaitJsonBlocking(lock).toBoolean()) {
+        while (ready().awaitResponseBlocking(lock).json.toBoolean()) {
             subscription.tryNext()?.let { return topic.decode(it) }
         }
         return null

@@ -91,7 +91,7 @@ public class JavaLock internal constructor(
             return true
         }
         val attempt = if (wait.isPositive()) {
-            lock.attempt(spec = lock.spec.copy(wait = minOf(wait, MAX_WAIT).toText()))
+            lock.attempt(wait = minOf(wait, MAX_WAIT).toText())
         } else {
             lock.attempt(tryOnly = true)
         }

@@ -11,7 +11,6 @@ import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.launch
-import kotlinx.serialization.json.Json
 import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 import leasehold.internal.Operation
@@ -122,7 +121,7 @@ public open class Lease internal constructor(
         val first = requestStream.ready()
         Dispatcher.scope.launch {
             logFailure("subscription to release requests") {
-                first.awaitJson(name)
+                first.awaitResponse(name)
                 releaseRequests.collect { if (isHeld) logFailure("release request callback") { callback(it) } }
             }
         }
@@ -181,7 +180,7 @@ public open class Lease internal constructor(
      * Releases the lock. It is safe to call repeatedly, and never affects another holder's lease. If the store does not
      * respond within one second, or the caller is cancelled, the release continues in the background.
      */
-    public suspend fun release(): ReleaseStatus = releaseWith { it.awaitJson(name) }
+    public suspend fun release(): ReleaseStatus = releaseWith { it.awaitStatus(name) }
 
     override fun toString(): String {
         val token = runCatching { ", fencing token $fencingToken" }.getOrDefault("")
@@ -196,7 +195,7 @@ public open class Lease internal constructor(
 
     internal fun detachBlocking(): String = detachWith { handle.callBlocking(it, name) }
 
-    internal fun releaseBlocking(): ReleaseStatus = releaseWith { it.awaitJsonBlocking(name) }
+    internal fun releaseBlocking(): ReleaseStatus = releaseWith { it.awaitStatusBlocking(name) }
 
     /** Releases the lease at the end of a blocking scope, and throws if it was lost. An interrupt only ends the wait. */
     internal fun closeBlocking() {
@@ -234,11 +233,11 @@ public open class Lease internal constructor(
 
     private fun details() = handle.callLocal(Protocol.describeLease(), name)
 
-    private inline fun releaseWith(waitFor: (Operation) -> String): ReleaseStatus {
+    private inline fun releaseWith(waitFor: (Operation) -> ReleaseStatus): ReleaseStatus {
         val operation = native.release()
         cleanup.shouldWarn = false
         val status = try {
-            toReleaseStatus(Json.parseToJsonElement(waitFor(operation)))
+            waitFor(operation)
         } catch (error: Exception) {
             if (error.isCancellation()) finish(ReleaseStatus.PENDING)
             throw error

@@ -3,6 +3,7 @@ package leasehold
 import kotlin.time.Duration
 import kotlinx.coroutines.CoroutineScope
 import leasehold.internal.Handle
+import leasehold.internal.LockCall
 
 /** A named lock and its options, from [Client.lock]. It can be acquired repeatedly, and by concurrent callers. */
 public class Lock internal constructor(internal val handle: Handle, internal val spec: LockSpec) {
@@ -52,8 +53,11 @@ public class Lock internal constructor(internal val handle: Handle, internal val
         return spec
     }
 
-    internal fun attempt(tryOnly: Boolean? = null, spec: LockSpec = this.spec): Attempt<Lease> =
-        Attempt(handle, Protocol.acquireLock(spec, tryOnly), name) { Lease(name, it) }
+    /** [wait] replaces the lock's own. */
+    internal fun attempt(tryOnly: Boolean = false, wait: String? = null): Attempt<Lease> {
+        val call = LockCall(requireUnicode("name", name), ParsedOptions.of(spec), spec.owner, wait, tryOnly)
+        return Attempt(handle, { it.lock(call) }, name) { Lease(name, it) }
+    }
 }
 
 internal fun lockSpec(
@@ -72,20 +76,22 @@ internal fun lockSpec(
     onUnavailable: OnUnavailable? = null,
 ) = LockSpec(
     name = name,
-    ttl = ttl?.toText(),
-    wait = wait?.toWaitText(),
-    renew = renew,
-    maxHold = maxHold?.toText(),
     owner = owner?.toHex(),
-    priority = priority,
-    note = note,
-    deadlockPriority = deadlockPriority,
-    minHold = minHold?.toText(),
-    maxQueue = maxQueue,
-    fair = fair,
-    onUnavailable = onUnavailable?.toText(),
+    options = OptionsSpec(
+        ttl = ttl?.toText(),
+        wait = wait?.toWaitText(),
+        renew = renew,
+        maxHold = maxHold?.toText(),
+        priority = priority,
+        note = note,
+        deadlockPriority = deadlockPriority,
+        minHold = minHold?.toText(),
+        maxQueue = maxQueue,
+        fair = fair,
+        onUnavailable = onUnavailable?.toText(),
+    ),
 )
 
 /** Replaces the lock mode. The default is exclusive. */
 internal fun LockSpec.withMode(shared: Boolean? = null, permits: Int? = null, capacity: Int? = null) =
-    copy(shared = shared, permits = permits, capacity = capacity)
+    copy(options = options.copy(shared = shared, permits = permits, capacity = capacity))

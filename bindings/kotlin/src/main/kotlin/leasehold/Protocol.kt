@@ -4,18 +4,29 @@ package leasehold
 import java.time.Duration
 import java.time.Instant
 import kotlinx.serialization.json.*
+import leasehold.internal.Payload
 
 internal class Spec(val name: String, val json: String)
 
-internal class Acquisition(val name: String, val json: String)
+internal class Acquisition(val name: String, val json: String, val bytes: ByteArray? = null)
 
-internal class Request<T>(val name: String, val json: String, private val convert: (JsonElement) -> T) {
-    fun decode(text: String): T = convert(Json.parseToJsonElement(text))
+internal class Request<T>(
+    val name: String,
+    val json: String,
+    val bytes: ByteArray? = null,
+    private val convert: ByteArray.(JsonElement) -> T,
+) {
+    fun decode(response: Payload): T = response.bytes.convert(Json.parseToJsonElement(response.json))
 }
 
-internal class Topic<T>(val name: String, val json: String, private val convert: (JsonElement) -> T) {
-    fun decode(text: String): T = convert(Json.parseToJsonElement(text))
+internal class Topic<T>(val name: String, val json: String, private val convert: ByteArray.(JsonElement) -> T) {
+    fun decode(event: Payload): T = event.bytes.convert(Json.parseToJsonElement(event.json))
 }
+
+private fun rangeOf(bytes: ByteArray): JsonElement = JsonArray(listOf(JsonPrimitive(0), JsonPrimitive(bytes.size)))
+
+private fun ByteArray.copyOfRange(range: JsonArray): ByteArray =
+    copyOfRange(range[0].jsonPrimitive.int, range[1].jsonPrimitive.int)
 
 private fun fields(vararg fields: Pair<String, JsonElement?>): JsonElement = buildJsonObject {
     for ((name, value) in fields) if (value != null) put(name, value)
@@ -56,30 +67,14 @@ internal data class LabelSpec(
     fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "value" to JsonPrimitive(value))
 }
 
-/** A lock and its options. An option that is absent comes from the client or the manager. */
+/** A lock within a message. */
 internal data class LockSpec(
     val name: String,
-    val capacity: Int? = null,
-    val deadlockPriority: Int? = null,
-    val fair: Boolean? = null,
-    val maxHold: String? = null,
-    val maxQueue: Int? = null,
-    val minHold: String? = null,
-    val note: String? = null,
-    /** `wait`, `fail` or `local`. */
-    val onUnavailable: String? = null,
+    val options: OptionsSpec,
     /** The owner's id, in hexadecimal. */
     val owner: String? = null,
-    /** Requests this many permits of a semaphore with `capacity` permits. */
-    val permits: Int? = null,
-    val priority: Int? = null,
-    val renew: Boolean? = null,
-    /** Requests a read lock. */
-    val shared: Boolean? = null,
-    val ttl: String? = null,
-    val wait: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "capacity" to capacity?.let { JsonPrimitive(it) }, "deadlock_priority" to deadlockPriority?.let { JsonPrimitive(it) }, "fair" to fair?.let { JsonPrimitive(it) }, "max_hold" to maxHold?.let { JsonPrimitive(it) }, "max_queue" to maxQueue?.let { JsonPrimitive(it) }, "min_hold" to minHold?.let { JsonPrimitive(it) }, "note" to note?.let { JsonPrimitive(it) }, "on_unavailable" to onUnavailable?.let { JsonPrimitive(it) }, "owner" to owner?.let { JsonPrimitive(it) }, "permits" to permits?.let { JsonPrimitive(it) }, "priority" to priority?.let { JsonPrimitive(it) }, "renew" to renew?.let { JsonPrimitive(it) }, "shared" to shared?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) })
+    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "options" to options.toJson(), "owner" to owner?.let { JsonPrimitive(it) })
 }
 
 /** The type of a managed lock. */
@@ -97,6 +92,29 @@ internal data class MetricsSpec(
     val reportInterval: String? = null,
 ) {
     fun toJson(): JsonElement = fields("enabled" to enabled?.let { JsonPrimitive(it) }, "groups" to groups?.let { JsonArray(it.map { JsonPrimitive(it) }) }, "labels" to labels?.let { JsonArray(it.map { it.toJson() }) }, "report_interval" to reportInterval?.let { JsonPrimitive(it) })
+}
+
+/** A lock's mode and options. An option that is absent comes from the client or the manager. */
+internal data class OptionsSpec(
+    val capacity: Int? = null,
+    val deadlockPriority: Int? = null,
+    val fair: Boolean? = null,
+    val maxHold: String? = null,
+    val maxQueue: Int? = null,
+    val minHold: String? = null,
+    val note: String? = null,
+    /** `wait`, `fail` or `local`. */
+    val onUnavailable: String? = null,
+    /** Requests this many permits of a semaphore with `capacity` permits. */
+    val permits: Int? = null,
+    val priority: Int? = null,
+    val renew: Boolean? = null,
+    /** Requests a read lock. */
+    val shared: Boolean? = null,
+    val ttl: String? = null,
+    val wait: String? = null,
+) {
+    fun toJson(): JsonElement = fields("capacity" to capacity?.let { JsonPrimitive(it) }, "deadlock_priority" to deadlockPriority?.let { JsonPrimitive(it) }, "fair" to fair?.let { JsonPrimitive(it) }, "max_hold" to maxHold?.let { JsonPrimitive(it) }, "max_queue" to maxQueue?.let { JsonPrimitive(it) }, "min_hold" to minHold?.let { JsonPrimitive(it) }, "note" to note?.let { JsonPrimitive(it) }, "on_unavailable" to onUnavailable?.let { JsonPrimitive(it) }, "permits" to permits?.let { JsonPrimitive(it) }, "priority" to priority?.let { JsonPrimitive(it) }, "renew" to renew?.let { JsonPrimitive(it) }, "shared" to shared?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) })
 }
 
 /** The lock and the options of a release request. */
@@ -206,7 +224,7 @@ internal object Protocol {
 
     /** Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it. */
     fun cacheSet(key: String, value: ByteArray? = null): Request<Unit> =
-        Request("CacheSet", fields("key" to JsonPrimitive(key), "value" to value?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) {}
+        Request("CacheSet", fields("key" to JsonPrimitive(key), "value" to value?.let { rangeOf(it) }).toString(), value) {}
 
     /** Removes a key's value. The result of a load in progress is not cached. */
     fun cacheInvalidate(key: String): Request<Unit> =
@@ -246,7 +264,7 @@ internal object Protocol {
      * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
      */
     fun cacheStore(value: ByteArray? = null): Request<Boolean> =
-        Request("CacheStore", fields("value" to value?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) { v -> v.jsonPrimitive.boolean }
+        Request("CacheStore", fields("value" to value?.let { rangeOf(it) }).toString(), value) { v -> v.jsonPrimitive.boolean }
 
     /**
      * Reports that no value was produced under a lease. The client's callers that wait for the load fail
@@ -255,16 +273,12 @@ internal object Protocol {
     fun cacheFail(error: String): Request<Unit> =
         Request("CacheFail", fields("error" to JsonPrimitive(error)).toString()) {}
 
-    /** Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing. */
+    /**
+     * Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
+     * needs no closing.
+     */
     fun openBatcher(flushInterval: String? = null, size: Int? = null): Spec =
         Spec("OpenBatcher", fields("flush_interval" to flushInterval?.let { JsonPrimitive(it) }, "size" to size?.let { JsonPrimitive(it) }).toString())
-
-    /**
-     * Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
-     * queue. A lock that has an owner or is not fair is acquired without batching.
-     */
-    fun batcherAcquire(lock: LockSpec, tryOnly: Boolean? = null): Acquisition =
-        Acquisition("BatcherAcquire", fields("lock" to lock.toJson(), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString())
 
     /** Creates a client. */
     fun connect(url: String, client: ClientSpec): Spec =
@@ -343,11 +357,11 @@ internal object Protocol {
 
     /** Becomes the leader of the election with the lock's name. */
     fun campaign(lock: LockSpec, value: ByteArray, tryOnly: Boolean? = null): Acquisition =
-        Acquisition("Campaign", fields("lock" to lock.toJson(), "value" to JsonArray(value.map { JsonPrimitive(it.toInt() and 0xFF) }), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString())
+        Acquisition("Campaign", fields("lock" to lock.toJson(), "value" to rangeOf(value), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString(), value)
 
     /** Publishes a new value under a leadership lease. */
     fun proclaim(value: ByteArray): Request<Unit> =
-        Request("Proclaim", fields("value" to JsonArray(value.map { JsonPrimitive(it.toInt() and 0xFF) })).toString()) {}
+        Request("Proclaim", fields("value" to rangeOf(value)).toString(), value) {}
 
     /** Returns an election's leader, if it has one. */
     fun getLeader(name: String): Request<Leader?> =
@@ -462,10 +476,6 @@ internal object Protocol {
     fun cancelMinHold(): Request<Unit> =
         Request("CancelMinHold", fields().toString()) {}
 
-    /** Makes the exit hook leave the leases to expire, because their thread may still be working. */
-    fun expireAtExit(): Request<Unit> =
-        Request("ExpireAtExit", fields().toString()) {}
-
     /** Turns a write lease into a read lease. */
     fun downgrade(): Request<Unit> =
         Request("Downgrade", fields().toString()) {}
@@ -481,9 +491,9 @@ internal object Protocol {
     fun detach(): Request<String> =
         Request("Detach", fields().toString()) { v -> v.jsonPrimitive.content }
 
-    /** Acquires a lock, through a client or a managed lock. */
-    fun acquireLock(lock: LockSpec, tryOnly: Boolean? = null): Acquisition =
-        Acquisition("AcquireLock", fields("lock" to lock.toJson(), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString())
+    /** Parses options for any number of acquires. The handle refers to no client, so all can share it. */
+    fun parseOptions(options: OptionsSpec): Spec =
+        Spec("ParseOptions", fields("options" to options.toJson()).toString())
 
     /** Takes over a detached lease, through a client. */
     fun resume(ticket: String): Acquisition =
@@ -501,7 +511,7 @@ internal object Protocol {
     fun openManager(format: ConfigFormat, config: String, client: ClientSpec): Spec =
         Spec("OpenManager", fields("format" to format.toJson(), "config" to JsonPrimitive(config), "client" to client.toJson()).toString())
 
-    /** Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`. */
+    /** Opens a lock that the configuration describes. Its handle can acquire it, and accepts `Resize`. */
     fun openManagedLock(name: String, lockType: LockType): Spec =
         Spec("OpenManagedLock", fields("name" to JsonPrimitive(name), "lock_type" to lockType.toJson()).toString())
 
@@ -615,7 +625,7 @@ internal object Protocol {
      * it waits until no other process runs that saga, and continues it.
      */
     fun startSaga(id: String, input: ByteArray, locks: List<SagaStepLocks>): Acquisition =
-        Acquisition("StartSaga", fields("id" to JsonPrimitive(id), "input" to JsonArray(input.map { JsonPrimitive(it.toInt() and 0xFF) }), "locks" to JsonArray(locks.map { it.toJson() })).toString())
+        Acquisition("StartSaga", fields("id" to JsonPrimitive(id), "input" to rangeOf(input), "locks" to JsonArray(locks.map { it.toJson() })).toString(), input)
 
     /**
      * Takes over a saga through its definition. Returns the lease of its run, or no lease if another
@@ -663,7 +673,7 @@ internal object Protocol {
 
     /** Reports that a task succeeded. It is ignored if the task's lease was lost. */
     fun completeSagaTask(result: ByteArray? = null): Request<Unit> =
-        Request("CompleteSagaTask", fields("result" to result?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) {}
+        Request("CompleteSagaTask", fields("result" to result?.let { rangeOf(it) }).toString(), result) {}
 
     /** Reports that a task failed. It is ignored if the task's lease was lost. */
     fun failSagaTask(error: String, permanent: Boolean? = null): Request<Unit> =
@@ -672,10 +682,6 @@ internal object Protocol {
     /** Creates a tracer. */
     fun openTracer(): Spec =
         Spec("OpenTracer", fields().toString())
-
-    /** Opens the caller's current span, from a tracer. */
-    fun openTraceParent(traceparent: String): Spec =
-        Spec("OpenTraceParent", fields("traceparent" to JsonPrimitive(traceparent)).toString())
 
     /** The spans of a tracer. It never ends. */
     fun spans(): Topic<FinishedSpan> =
@@ -702,7 +708,7 @@ internal object Protocol {
         Request("SetOutage", fields("outage" to JsonPrimitive(outage)).toString()) {}
 }
 
-internal fun toAdvice(v: JsonElement): Advice = Advice(
+private fun ByteArray.toAdvice(v: JsonElement): Advice = Advice(
     toAdviceItem(v["store"]),
     toAdviceItem(v["lock_type"]),
     toAdviceItem(v["ttl"]),
@@ -714,19 +720,19 @@ internal fun toAdvice(v: JsonElement): Advice = Advice(
     v["text"].jsonPrimitive.content,
 )
 
-internal fun toAdviceConflict(v: JsonElement): AdviceConflict = AdviceConflict(
+private fun ByteArray.toAdviceConflict(v: JsonElement): AdviceConflict = AdviceConflict(
     v["requirements"].jsonArray.map { it.jsonPrimitive.content },
     v["explanation"].jsonPrimitive.content,
 )
 
-internal fun toAdviceItem(v: JsonElement): AdviceItem = AdviceItem(
+private fun ByteArray.toAdviceItem(v: JsonElement): AdviceItem = AdviceItem(
     v["choice"].jsonPrimitive.content,
     v["reason"].jsonPrimitive.content,
 )
 
-internal fun toAuditAction(v: JsonElement): AuditAction = AuditAction.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toAuditAction(v: JsonElement): AuditAction = AuditAction.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
+private fun ByteArray.toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
     Instant.EPOCH + toDuration(v["at"].jsonPrimitive.double),
     toClientInfo(v["actor"]),
     toAuditAction(v["action"]),
@@ -739,14 +745,14 @@ internal fun toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
     if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
 )
 
-internal fun toAuditOutcome(v: JsonElement): AuditOutcome = AuditOutcome.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toAuditOutcome(v: JsonElement): AuditOutcome = AuditOutcome.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toCacheEntry(v: JsonElement): CacheEntry = CacheEntry(
-    if (v["value"] is JsonNull) null else v["value"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+private fun ByteArray.toCacheEntry(v: JsonElement): CacheEntry = CacheEntry(
+    if (v["value"] is JsonNull) null else copyOfRange(v["value"].jsonArray),
     v["stale"].jsonPrimitive.boolean,
 )
 
-internal fun toClientInfo(v: JsonElement): ClientInfo = ClientInfo(
+private fun ByteArray.toClientInfo(v: JsonElement): ClientInfo = ClientInfo(
     v["host"].jsonPrimitive.content,
     v["pid"].jsonPrimitive.long.toInt(),
     v["language"].jsonPrimitive.content,
@@ -754,17 +760,17 @@ internal fun toClientInfo(v: JsonElement): ClientInfo = ClientInfo(
     v["note"].jsonPrimitive.content,
 )
 
-internal fun toColumnSql(v: JsonElement): ColumnSql = ColumnSql(
+private fun ByteArray.toColumnSql(v: JsonElement): ColumnSql = ColumnSql(
     v["definition_sql"].jsonPrimitive.content,
     v["set_sql"].jsonPrimitive.content,
     v["where_sql"].jsonPrimitive.content,
 )
 
-internal fun toCredentialsRequest(v: JsonElement): CredentialsRequest = CredentialsRequest(
+private fun ByteArray.toCredentialsRequest(v: JsonElement): CredentialsRequest = CredentialsRequest(
     v["id"].jsonPrimitive.long,
 )
 
-internal fun toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(
+private fun ByteArray.toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(
     v["checks"].jsonPrimitive.long,
     v["cycles_found"].jsonPrimitive.long,
     v["victims"].jsonPrimitive.long,
@@ -774,7 +780,7 @@ internal fun toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(
     v["truncated_checks"].jsonPrimitive.long,
 )
 
-internal fun toDistribution(v: JsonElement): Distribution = Distribution(
+private fun ByteArray.toDistribution(v: JsonElement): Distribution = Distribution(
     v["count"].jsonPrimitive.long,
     toDuration(v["total"].jsonPrimitive.double),
     toDuration(v["p50"].jsonPrimitive.double),
@@ -783,24 +789,24 @@ internal fun toDistribution(v: JsonElement): Distribution = Distribution(
     toDuration(v["max"].jsonPrimitive.double),
 )
 
-internal fun toEachResult(v: JsonElement): EachResult = EachResult(
+private fun ByteArray.toEachResult(v: JsonElement): EachResult = EachResult(
     if (v["part"] is JsonNull) null else v["part"].jsonPrimitive.long.toInt(),
     if (v["error"] is JsonNull) null else fromFailure(v["error"]),
 )
 
-internal fun toFencingConstants(v: JsonElement): FencingConstants = FencingConstants(
+private fun ByteArray.toFencingConstants(v: JsonElement): FencingConstants = FencingConstants(
     v["http_header"].jsonPrimitive.content,
     v["http_stale_status"].jsonPrimitive.long.toInt(),
     v["redis_script"].jsonPrimitive.content,
     v["redis_stale_error"].jsonPrimitive.content,
 )
 
-internal fun toFencingHeader(v: JsonElement): FencingHeader = FencingHeader(
+private fun ByteArray.toFencingHeader(v: JsonElement): FencingHeader = FencingHeader(
     v["lock"].jsonPrimitive.content,
     v["fencing_token"].jsonPrimitive.long,
 )
 
-internal fun toFinishedSpan(v: JsonElement): FinishedSpan = FinishedSpan(
+private fun ByteArray.toFinishedSpan(v: JsonElement): FinishedSpan = FinishedSpan(
     v["name"].jsonPrimitive.content,
     v["parent"].jsonPrimitive.content,
     if (v["blocker"] is JsonNull) null else v["blocker"].jsonPrimitive.content,
@@ -812,7 +818,7 @@ internal fun toFinishedSpan(v: JsonElement): FinishedSpan = FinishedSpan(
     if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
 )
 
-internal fun toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
+private fun ByteArray.toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
     toLockMode(v["mode"]),
     if (v["permits"] is JsonNull) null else v["permits"].jsonPrimitive.long.toInt(),
     if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
@@ -821,7 +827,7 @@ internal fun toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
     toClientInfo(v["client"]),
 )
 
-internal fun toJobRun(v: JsonElement): JobRun = JobRun(
+private fun ByteArray.toJobRun(v: JsonElement): JobRun = JobRun(
     Instant.EPOCH + toDuration(v["scheduled_at"].jsonPrimitive.double),
     Instant.EPOCH + toDuration(v["started_at"].jsonPrimitive.double),
     if (v["finished_at"] is JsonNull) null else Instant.EPOCH + toDuration(v["finished_at"].jsonPrimitive.double),
@@ -831,22 +837,22 @@ internal fun toJobRun(v: JsonElement): JobRun = JobRun(
     toClientInfo(v["client"]),
 )
 
-internal fun toJobStatus(v: JsonElement): JobStatus = JobStatus.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toJobStatus(v: JsonElement): JobStatus = JobStatus.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toLeader(v: JsonElement): Leader = Leader(
+private fun ByteArray.toLeader(v: JsonElement): Leader = Leader(
     v["fencing_token"].jsonPrimitive.long,
-    v["value"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    copyOfRange(v["value"].jsonArray),
     toClientInfo(v["client"]),
 )
 
-internal fun toLeaseDetails(v: JsonElement): LeaseDetails = LeaseDetails(
+private fun ByteArray.toLeaseDetails(v: JsonElement): LeaseDetails = LeaseDetails(
     toLockMode(v["mode"]),
     if (v["epoch"] is JsonNull) null else v["epoch"].jsonPrimitive.long,
     if (v["owner"] is JsonNull) null else v["owner"].jsonPrimitive.content,
     v["degraded"].jsonPrimitive.boolean,
 )
 
-internal fun toLockEvent(v: JsonElement): LockEvent = LockEvent(
+private fun ByteArray.toLockEvent(v: JsonElement): LockEvent = LockEvent(
     toLockEventKind(v["kind"]),
     Instant.EPOCH + toDuration(v["at"].jsonPrimitive.double),
     if (v["lock"] is JsonNull) null else v["lock"].jsonPrimitive.content,
@@ -857,9 +863,9 @@ internal fun toLockEvent(v: JsonElement): LockEvent = LockEvent(
     v["dropped"].jsonPrimitive.long,
 )
 
-internal fun toLockEventKind(v: JsonElement): LockEventKind = LockEventKind.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLockEventKind(v: JsonElement): LockEventKind = LockEventKind.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toLockInfo(v: JsonElement): LockInfo = LockInfo(
+private fun ByteArray.toLockInfo(v: JsonElement): LockInfo = LockInfo(
     v["name"].jsonPrimitive.content,
     v["holders"].jsonArray.map { toHolderInfo(it) },
     v["holder_count"].jsonPrimitive.long,
@@ -867,9 +873,9 @@ internal fun toLockInfo(v: JsonElement): LockInfo = LockInfo(
     v["waiter_count"].jsonPrimitive.long,
 )
 
-internal fun toLockMode(v: JsonElement): LockMode = LockMode.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLockMode(v: JsonElement): LockMode = LockMode.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toLockStats(v: JsonElement): LockStats = LockStats(
+private fun ByteArray.toLockStats(v: JsonElement): LockStats = LockStats(
     v["name"].jsonPrimitive.content,
     v["calls"].jsonPrimitive.long,
     v["acquires"].jsonPrimitive.long,
@@ -885,7 +891,7 @@ internal fun toLockStats(v: JsonElement): LockStats = LockStats(
     toDistribution(v["hold_time"]),
 )
 
-internal fun toLockUsage(v: JsonElement): LockUsage = LockUsage(
+private fun ByteArray.toLockUsage(v: JsonElement): LockUsage = LockUsage(
     v["name"].jsonPrimitive.content,
     v["held"].jsonPrimitive.long,
     v["waiting"].jsonPrimitive.long,
@@ -893,16 +899,16 @@ internal fun toLockUsage(v: JsonElement): LockUsage = LockUsage(
     if (v["last_used"] is JsonNull) null else Instant.EPOCH + toDuration(v["last_used"].jsonPrimitive.double),
 )
 
-internal fun toLogEvent(v: JsonElement): LogEvent = LogEvent(
+private fun ByteArray.toLogEvent(v: JsonElement): LogEvent = LogEvent(
     toLogLevel(v["level"]),
     v["message"].jsonPrimitive.content,
 )
 
-internal fun toLogLevel(v: JsonElement): LogLevel = LogLevel.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLogLevel(v: JsonElement): LogLevel = LogLevel.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toLostReason(v: JsonElement): LostReason = LostReason.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLostReason(v: JsonElement): LostReason = LostReason.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toMetricFamily(v: JsonElement): MetricFamily = MetricFamily(
+private fun ByteArray.toMetricFamily(v: JsonElement): MetricFamily = MetricFamily(
     v["name"].jsonPrimitive.content,
     v["help"].jsonPrimitive.content,
     toMetricKind(v["kind"]),
@@ -910,39 +916,39 @@ internal fun toMetricFamily(v: JsonElement): MetricFamily = MetricFamily(
     v["series"].jsonArray.map { toMetricSeries(it) },
 )
 
-internal fun toMetricKind(v: JsonElement): MetricKind = MetricKind.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toMetricKind(v: JsonElement): MetricKind = MetricKind.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toMetricSeries(v: JsonElement): MetricSeries = MetricSeries(
+private fun ByteArray.toMetricSeries(v: JsonElement): MetricSeries = MetricSeries(
     v["label_names"].jsonArray.map { it.jsonPrimitive.content },
     v["label_values"].jsonArray.map { it.jsonPrimitive.content },
     v["value"].jsonPrimitive.double,
     v["buckets"].jsonArray.map { it.jsonPrimitive.long },
 )
 
-internal fun toRateDecision(v: JsonElement): RateDecision = RateDecision(
+private fun ByteArray.toRateDecision(v: JsonElement): RateDecision = RateDecision(
     v["allowed"].jsonPrimitive.boolean,
     v["remaining"].jsonPrimitive.long,
     toDuration(v["retry_after"].jsonPrimitive.double),
 )
 
-internal fun toReleaseRequest(v: JsonElement): ReleaseRequest = ReleaseRequest(
+private fun ByteArray.toReleaseRequest(v: JsonElement): ReleaseRequest = ReleaseRequest(
     toClientInfo(v["requester"]),
     v["reason"].jsonPrimitive.content,
     toDuration(v["grace_period"].jsonPrimitive.double),
 )
 
-internal fun toReleaseStatus(v: JsonElement): ReleaseStatus = ReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toReleaseStatus(v: JsonElement): ReleaseStatus = ReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toRequestReleaseResult(v: JsonElement): RequestReleaseResult = RequestReleaseResult(
+private fun ByteArray.toRequestReleaseResult(v: JsonElement): RequestReleaseResult = RequestReleaseResult(
     toRequestReleaseStatus(v["status"]),
     if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
     if (v["holder"] is JsonNull) null else toClientInfo(v["holder"]),
     v["others"].jsonArray.map { it.jsonPrimitive.long },
 )
 
-internal fun toRequestReleaseStatus(v: JsonElement): RequestReleaseStatus = RequestReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toRequestReleaseStatus(v: JsonElement): RequestReleaseStatus = RequestReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toSagaContext(v: JsonElement): SagaContext = SagaContext(
+private fun ByteArray.toSagaContext(v: JsonElement): SagaContext = SagaContext(
     v["saga_id"].jsonPrimitive.content,
     v["step"].jsonPrimitive.content,
     v["is_compensation"].jsonPrimitive.boolean,
@@ -950,53 +956,53 @@ internal fun toSagaContext(v: JsonElement): SagaContext = SagaContext(
     v["idempotency_key"].jsonPrimitive.content,
     v["action_key"].jsonPrimitive.content,
     if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    v["input"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    copyOfRange(v["input"].jsonArray),
     v["results"].jsonArray.map { toSagaStepResult(it) },
     v["locks"].jsonArray.map { toSagaLock(it) },
 )
 
-internal fun toSagaLock(v: JsonElement): SagaLock = SagaLock(
+private fun ByteArray.toSagaLock(v: JsonElement): SagaLock = SagaLock(
     v["name"].jsonPrimitive.content,
     if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
 )
 
-internal fun toSagaState(v: JsonElement): SagaState = SagaState.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toSagaState(v: JsonElement): SagaState = SagaState.valueOf(v.jsonPrimitive.content.uppercase())
 
-internal fun toSagaStatus(v: JsonElement): SagaStatus = SagaStatus(
+private fun ByteArray.toSagaStatus(v: JsonElement): SagaStatus = SagaStatus(
     v["id"].jsonPrimitive.content,
     toSagaState(v["state"]),
     if (v["step"] is JsonNull) null else v["step"].jsonPrimitive.content,
     v["attempts"].jsonPrimitive.long.toInt(),
-    v["input"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    copyOfRange(v["input"].jsonArray),
     v["results"].jsonArray.map { toSagaStepResult(it) },
     if (v["failed_step"] is JsonNull) null else v["failed_step"].jsonPrimitive.content,
     if (v["cause"] is JsonNull) null else v["cause"].jsonPrimitive.content,
     if (v["last_error"] is JsonNull) null else v["last_error"].jsonPrimitive.content,
 )
 
-internal fun toSagaStepResult(v: JsonElement): SagaStepResult = SagaStepResult(
+private fun ByteArray.toSagaStepResult(v: JsonElement): SagaStepResult = SagaStepResult(
     v["step"].jsonPrimitive.content,
-    v["value"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    copyOfRange(v["value"].jsonArray),
 )
 
-internal fun toServiceInstance(v: JsonElement): ServiceInstance = ServiceInstance(
+private fun ByteArray.toServiceInstance(v: JsonElement): ServiceInstance = ServiceInstance(
     v["id"].jsonPrimitive.content,
     v["metadata"].jsonArray.map { toServiceMetadataEntry(it) },
     v["fencing_token"].jsonPrimitive.long,
     toClientInfo(v["client"]),
 )
 
-internal fun toServiceMetadataEntry(v: JsonElement): ServiceMetadataEntry = ServiceMetadataEntry(
+private fun ByteArray.toServiceMetadataEntry(v: JsonElement): ServiceMetadataEntry = ServiceMetadataEntry(
     v["key"].jsonPrimitive.content,
     v["value"].jsonPrimitive.content,
 )
 
-internal fun toStats(v: JsonElement): Stats = Stats(
+private fun ByteArray.toStats(v: JsonElement): Stats = Stats(
     toLockStats(v["total"]),
     v["locks"].jsonArray.map { toLockStats(it) },
 )
 
-internal fun toStoreHealth(v: JsonElement): StoreHealth = StoreHealth(
+private fun ByteArray.toStoreHealth(v: JsonElement): StoreHealth = StoreHealth(
     v["store"].jsonPrimitive.content,
     v["url"].jsonPrimitive.content,
     if (v["round_trip"] is JsonNull) null else toDuration(v["round_trip"].jsonPrimitive.double),
@@ -1005,18 +1011,18 @@ internal fun toStoreHealth(v: JsonElement): StoreHealth = StoreHealth(
     v["waiting"].jsonPrimitive.long,
 )
 
-internal fun toStoreLockInfo(v: JsonElement): StoreLockInfo = StoreLockInfo(
+private fun ByteArray.toStoreLockInfo(v: JsonElement): StoreLockInfo = StoreLockInfo(
     v["store"].jsonPrimitive.content,
     toLockInfo(v["lock"]),
 )
 
-internal fun toTableSql(v: JsonElement): TableSql = TableSql(
+private fun ByteArray.toTableSql(v: JsonElement): TableSql = TableSql(
     v["create"].jsonPrimitive.content,
     v["validate"].jsonArray.map { it.jsonPrimitive.content },
     v["remove"].jsonPrimitive.content,
 )
 
-internal fun toTtlEstimate(v: JsonElement): TtlEstimate = TtlEstimate(
+private fun ByteArray.toTtlEstimate(v: JsonElement): TtlEstimate = TtlEstimate(
     toDuration(v["ttl"].jsonPrimitive.double),
     toDuration(v["wait"].jsonPrimitive.double),
     v["samples"].jsonPrimitive.long.toInt(),
@@ -1026,7 +1032,7 @@ internal fun toTtlEstimate(v: JsonElement): TtlEstimate = TtlEstimate(
     v["summary"].jsonPrimitive.content,
 )
 
-internal fun toWaiterInfo(v: JsonElement): WaiterInfo = WaiterInfo(
+private fun ByteArray.toWaiterInfo(v: JsonElement): WaiterInfo = WaiterInfo(
     toLockMode(v["mode"]),
     if (v["permits"] is JsonNull) null else v["permits"].jsonPrimitive.long.toInt(),
     toClientInfo(v["client"]),

@@ -3,9 +3,11 @@ package leasehold
 import java.io.File
 import java.net.ServerSocket
 import java.time.Duration as JavaDuration
+import kotlin.test.assertContentEquals
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertFalse
+import kotlin.test.assertSame
 import kotlin.test.assertTrue
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.hours
@@ -15,6 +17,24 @@ import kotlinx.coroutines.runBlocking
 import org.junit.jupiter.api.Test
 
 internal class OptionsTest {
+    @Test
+    fun `options are parsed once for all names and owners`() = Store.MEMORY.test { client ->
+        val locks = listOf("a", "b").map { client.lock(it, ttl = 1.hours, note = "shared", owner = client.newOwner()) }
+        assertSame(checkNotNull(ParsedOptions.of(locks[0].spec)), ParsedOptions.of(locks[1].spec))
+        for (lock in locks) {
+            lock.withLock { assertEquals(lock.spec.owner, it.owner?.toHex()) }
+        }
+    }
+
+    @Test
+    fun `bytes cross beside the JSON`() = Store.MEMORY.test { client ->
+        val value = ByteArray(50_000) { it.toByte() }
+        assertTrue(Protocol.cacheSet("page", value).json.length < 50)
+        val election = client.election("a")
+        election.campaign(value)
+        assertContentEquals(value, election.leader()?.value)
+    }
+
     @Test
     fun `minHold keeps a released lock unless it is cancelled`() = Store.MEMORY.test { client ->
         val options = LockOptions().ttl(JavaDuration.ofHours(1)).minHold(JavaDuration.ofHours(1))

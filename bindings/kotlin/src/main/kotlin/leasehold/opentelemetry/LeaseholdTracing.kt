@@ -15,6 +15,7 @@ import leasehold.EventStream
 import leasehold.FinishedSpan
 import leasehold.Log
 import leasehold.Protocol
+import leasehold.mapFailure
 import leasehold.open
 import leasehold.rootHandle
 import leasehold.traceHook
@@ -39,9 +40,9 @@ public object LeaseholdTracing {
                 runCatching { export(tracer, span) }.onFailure { Log.warn("cannot export a span", it) }
             }
         }
-        traceHook = {
+        traceHook = { source ->
             Span.current().spanContext.takeIf { it.isValid }?.let {
-                handle.open(Protocol.openTraceParent("00-${it.traceId}-${it.spanId}-${it.traceFlags.asHex()}"))
+                mapFailure { source.traced(handle, "00-${it.traceId}-${it.spanId}-${it.traceFlags.asHex()}") }
             }
         }
     }
