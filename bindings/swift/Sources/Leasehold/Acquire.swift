@@ -1,15 +1,27 @@
 // Cancellation-safe acquisition, and the scope that releases a lease without masking the body's error.
 
+import Foundation
 internal import LeaseholdNative
 
+/// Starts an acquisition on a handle that has the caller's enclosing leases.
+protocol Acquirable {
+    func start(on handle: Handle) throws -> LeaseholdNative.Operation
+}
+
+extension Acquisition: Acquirable {
+    func start(on handle: Handle) -> LeaseholdNative.Operation {
+        handle.acquire(name: name, message: Payload(json: json, bytes: bytes ?? Data()))
+    }
+}
+
 extension Handle {
-    /// Returns nil if the message does not wait and the lock is busy. `wrap` creates the result.
+    /// Returns nil if the acquisition does not wait and the lock is busy. `wrap` creates the result.
     func tryAcquire<Grant>(
-        _ message: Acquisition, lock: String?, wrap: (LeaseState) throws -> Grant
+        _ acquisition: some Acquirable, lock: String?, wrap: (LeaseState) throws -> Grant
     ) async throws -> Grant? {
         try Task.checkCancellation()
         let dispatcher = try Dispatcher.shared()
-        let operation = withEnclosingLeases().acquire(name: message.name, json: message.json)
+        let operation = try acquisition.start(on: withEnclosingLeases())
         do {
             try await dispatcher.wait(for: operation)
             try Task.checkCancellation()
@@ -22,12 +34,12 @@ extension Handle {
         }
     }
 
-    /// Sends a message that waits for the lock.
+    /// Starts an acquisition that waits for the lock.
     func acquire<Grant>(
-        _ message: Acquisition, lock: String?, wrap: (LeaseState) throws -> Grant
+        _ acquisition: some Acquirable, lock: String?, wrap: (LeaseState) throws -> Grant
     ) async throws -> Grant {
-        guard let grant = try await tryAcquire(message, lock: lock, wrap: wrap) else {
-            throw LockError(.internalError, "internal error: \(message.name) returned no lease")
+        guard let grant = try await tryAcquire(acquisition, lock: lock, wrap: wrap) else {
+            throw LockError(.internalError, "internal error: an acquisition that waits returned no lease")
         }
         return grant
     }

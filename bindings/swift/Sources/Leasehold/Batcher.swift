@@ -9,7 +9,7 @@ public struct Batcher: Sendable {
 
     /// Creates an exclusive lock whose acquires are batched. See ``Client/lock(_:ttl:wait:options:)``.
     public func lock(_ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()) -> Lock {
-        Lock(handle: handle, spec: options.spec(name, ttl: ttl, wait: wait), isBatched: true)
+        Lock(handle: handle, spec: options.spec(name, ttl: ttl, wait: wait))
     }
 
     /// Runs `body` while holding a lock. See ``Client/withLock(_:ttl:wait:options:isolation:_:)``.

@@ -36,7 +36,8 @@ extension String: Argument {
 }
 
 extension Data: Argument {
-    var json: String { map(Int.init).json }
+    /// The range in the bytes that are sent beside the JSON.
+    var json: String { [0, count].json }
 }
 
 extension Array: Argument where Element: Argument {
@@ -57,9 +58,16 @@ protocol Response: Sendable {
     init(response: any Decoder) throws
 }
 
+extension CodingUserInfoKey {
+    fileprivate static let bytes = CodingUserInfoKey(rawValue: "bytes")!
+}
+
 extension Response {
-    init(parsing json: String) throws {
-        self = try JSONDecoder().decode(Decoded<Self>.self, from: Data(json.utf8)).value
+    /// The JSON has a range of `bytes` in place of each byte string.
+    init(parsing json: String, bytes: Data = Data()) throws {
+        let decoder = JSONDecoder()
+        decoder.userInfo[.bytes] = bytes
+        self = try decoder.decode(Decoded<Self>.self, from: Data(json.utf8)).value
     }
 }
 
@@ -114,7 +122,11 @@ extension String: Response {
 }
 
 extension Data: Response {
-    init(response: any Decoder) throws { self.init(try [UInt8](from: response)) }
+    init(response: any Decoder) throws {
+        let range = try Range<Int>(from: response)
+        let bytes = response.userInfo[.bytes] as? Data ?? Data()
+        self = bytes.subdata(in: range)
+    }
 }
 
 extension Duration: Response {

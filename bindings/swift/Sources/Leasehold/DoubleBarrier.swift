@@ -18,7 +18,7 @@ public struct DoubleBarrier: Sendable {
     ///   an option is invalid, or the name is in use with other parties or as another type.
     public func enter(wait: Duration? = nil) async throws -> BarrierGuard {
         var spec = lock.spec
-        spec.wait = wait?.text
+        spec.options.wait = wait?.text
         let message = Messages.enterBarrier(lock: spec, parties: parties)
         return try await lock.handle.acquire(message, lock: name, wrap: BarrierGuard.init)
     }

@@ -17,8 +17,9 @@ enum Enclosing {
 }
 
 extension Handle {
-    /// Adds the enclosing leases. A lease that this handle has stays the last.
+    /// Adds the enclosing leases.
     func withEnclosingLeases() -> Handle {
-        Enclosing.leases.reduce(self) { handle, lease in lease.toHandle().join(other: handle) }
+        let leases = Enclosing.leases
+        return leases.isEmpty ? self : under(enclosing: leases)
     }
 }

@@ -7,12 +7,12 @@ internal import LeaseholdNative
 public struct EventStream<Element: Sendable>: AsyncSequence, Sendable {
     private let lock: String?
     private let subscribe: @Sendable () throws -> Subscription
-    private let decode: @Sendable (String) throws -> Element
+    private let decode: @Sendable (Payload) throws -> Element
 
     init(lock: String?, subscribe: @escaping @Sendable () throws -> Subscription) where Element: Response {
         self.lock = lock
         self.subscribe = subscribe
-        decode = { try Element(parsing: $0) }
+        decode = { try Element(parsing: $0.json, bytes: $0.bytes) }
     }
 
     /// Creates an iterator, which subscribes when it is first advanced.

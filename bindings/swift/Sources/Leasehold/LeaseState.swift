@@ -70,7 +70,7 @@ final class LeaseState: Sendable {
     }
 
     func release() async -> ReleaseStatus {
-        let status: ReleaseStatus = (try? await native.release().value(lock: name, cancellable: false)) ?? .pending
+        let status = (try? await native.release().releaseStatus()) ?? .pending
         if status != .alreadyReleased { finish(status) }
         return status
     }

@@ -6,7 +6,6 @@ internal import LeaseholdNative
 public struct Lock: Sendable {
     let handle: Handle
     let spec: LockSpec
-    var isBatched = false
 
     /// The lock's name.
     public var name: String { spec.name }
@@ -20,12 +19,12 @@ public struct Lock: Sendable {
     /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires, ``LockError/Code/invalidInput`` if
     ///   the name or an option is invalid, or `CancellationError`.
     public func acquire() async throws -> Lease {
-        try await handle.acquire(message(), lock: name, wrap: Lease.init)
+        try await handle.acquire(LockAttempt(lock: spec, tryOnly: false), lock: name, wrap: Lease.init)
     }
 
     /// Acquires the lock without waiting. Returns nil if it is busy.
     public func tryAcquire() async throws -> Lease? {
-        try await handle.tryAcquire(message(tryOnly: true), lock: name, wrap: Lease.init)
+        try await handle.tryAcquire(LockAttempt(lock: spec, tryOnly: true), lock: name, wrap: Lease.init)
     }
 
     /// Acquires the lock, runs `body`, and releases the lock.
@@ -40,9 +39,5 @@ public struct Lock: Sendable {
     ) async throws -> Value {
         let lease = try await acquire()
         return try await lease.state.run(isolation: isolation) { try await body(lease) }
-    }
-
-    private func message(tryOnly: Bool? = nil) -> Acquisition {
-        isBatched ? Messages.batcherAcquire(lock: spec, tryOnly: tryOnly) : Messages.acquireLock(lock: spec, tryOnly: tryOnly)
     }
 }

@@ -48,9 +48,10 @@ public struct LockOptions: Sendable, Hashable {
     }
 
     func spec(_ name: String, ttl: Duration?, wait: Duration?) -> LockSpec {
-        LockSpec(
-            name: name, deadlockPriority: deadlockPriority, fair: fair, maxHold: maxHold?.text, maxQueue: maxQueue,
-            minHold: minHold?.text, note: note, onUnavailable: onUnavailable?.rawValue, owner: owner?.description,
-            priority: priority, renew: renew, ttl: ttl?.text, wait: wait?.text)
+        let options = OptionsSpec(
+            deadlockPriority: deadlockPriority, fair: fair, maxHold: maxHold?.text, maxQueue: maxQueue,
+            minHold: minHold?.text, note: note, onUnavailable: onUnavailable?.rawValue, priority: priority,
+            renew: renew, ttl: ttl?.text, wait: wait?.text)
+        return LockSpec(name: name, options: options, owner: owner?.description)
     }
 }

@@ -1,5 +1,6 @@
 // Sends messages to native handles. In all functions, `lock` is the name that an error reports.
 
+import Foundation
 internal import LeaseholdNative
 
 /// A message that opens a handle.
@@ -12,12 +13,16 @@ struct Spec {
 struct Acquisition {
     let name: String
     let json: String
+    var bytes: Data?
 }
 
 /// A message that returns a value.
 struct Request<Value: Response> {
     let name: String
     let json: String
+    var bytes: Data?
+
+    fileprivate var payload: Payload { Payload(json: json, bytes: bytes ?? Data()) }
 }
 
 /// A message that opens a subscription.
@@ -46,13 +51,13 @@ extension Handle {
     /// Sends a request, and suspends until its response arrives.
     @discardableResult
     func call<Value>(_ request: Request<Value>, lock: String? = nil, cancellable: Bool = true) async throws -> Value {
-        try await start(name: request.name, json: request.json).value(lock: lock, cancellable: cancellable)
+        try await start(name: request.name, message: request.payload).value(lock: lock, cancellable: cancellable)
     }
 
     /// Sends a request that needs no store, and therefore finishes immediately.
     @discardableResult
     func callLocal<Value>(_ request: Request<Value>, lock: String? = nil) throws -> Value {
-        try start(name: request.name, json: request.json).take(lock: lock)
+        try start(name: request.name, message: request.payload).take(lock: lock)
     }
 
     /// Sends a local request that has no input to reject, so that only a bug can make it fail.
@@ -74,7 +79,14 @@ extension LeaseholdNative.Operation {
         return try take(lock: lock)
     }
 
+    /// Suspends until the release has finished, even if the task is cancelled, and returns its status.
+    func releaseStatus() async throws -> ReleaseStatus {
+        try await Dispatcher.shared().wait(for: self, cancellable: false)
+        return try ReleaseStatus.allCases[Int(waitForStatus(millis: 0))]
+    }
+
     fileprivate func take<Value: Response>(lock: String?) throws -> Value {
-        try Value(parsing: mapFailure(lock: lock, takeJson))
+        let response = try mapFailure(lock: lock, takeResponse)
+        return try Value(parsing: response.json, bytes: response.bytes)
     }
 }

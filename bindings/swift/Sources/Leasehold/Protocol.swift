@@ -3,7 +3,7 @@
 import Foundation
 
 /// The options of a client or a manager.
-struct ClientSpec: Argument {
+struct ClientSpec: Argument, Hashable {
     /// The name of the caller's language, which is shown when a lock is inspected.
     var language: String
     /// Buffers audit events for the topic `AuditEvents`.
@@ -28,37 +28,21 @@ enum ConfigFormat: String, Argument {
 }
 
 /// A label for every series.
-struct LabelSpec: Argument {
+struct LabelSpec: Argument, Hashable {
     var name: String
     var value: String
 
     var json: String { object(["name": name.json, "value": value.json]) }
 }
 
-/// A lock and its options. An option that is absent comes from the client or the manager.
-struct LockSpec: Argument {
+/// A lock within a message.
+struct LockSpec: Argument, Hashable {
     var name: String
-    var capacity: Int?
-    var deadlockPriority: Int?
-    var fair: Bool?
-    var maxHold: String?
-    var maxQueue: Int?
-    var minHold: String?
-    var note: String?
-    /// `wait`, `fail` or `local`.
-    var onUnavailable: String?
+    var options: OptionsSpec
     /// The owner's id, in hexadecimal.
     var owner: String?
-    /// Requests this many permits of a semaphore with `capacity` permits.
-    var permits: Int?
-    var priority: Int?
-    var renew: Bool?
-    /// Requests a read lock.
-    var shared: Bool?
-    var ttl: String?
-    var wait: String?
 
-    var json: String { object(["name": name.json, "capacity": capacity?.json, "deadlock_priority": deadlockPriority?.json, "fair": fair?.json, "max_hold": maxHold?.json, "max_queue": maxQueue?.json, "min_hold": minHold?.json, "note": note?.json, "on_unavailable": onUnavailable?.json, "owner": owner?.json, "permits": permits?.json, "priority": priority?.json, "renew": renew?.json, "shared": shared?.json, "ttl": ttl?.json, "wait": wait?.json]) }
+    var json: String { object(["name": name.json, "options": options.json, "owner": owner?.json]) }
 }
 
 /// The type of a managed lock.
@@ -72,7 +56,7 @@ enum LockType: String, Argument {
 }
 
 /// The options of metrics. A field that is absent has its default.
-struct MetricsSpec: Argument {
+struct MetricsSpec: Argument, Hashable {
     var enabled: Bool?
     var groups: [String]?
     var labels: [LabelSpec]?
@@ -81,8 +65,31 @@ struct MetricsSpec: Argument {
     var json: String { object(["enabled": enabled?.json, "groups": groups?.json, "labels": labels?.json, "report_interval": reportInterval?.json]) }
 }
 
+/// A lock's mode and options. An option that is absent comes from the client or the manager.
+struct OptionsSpec: Argument, Hashable {
+    var capacity: Int?
+    var deadlockPriority: Int?
+    var fair: Bool?
+    var maxHold: String?
+    var maxQueue: Int?
+    var minHold: String?
+    var note: String?
+    /// `wait`, `fail` or `local`.
+    var onUnavailable: String?
+    /// Requests this many permits of a semaphore with `capacity` permits.
+    var permits: Int?
+    var priority: Int?
+    var renew: Bool?
+    /// Requests a read lock.
+    var shared: Bool?
+    var ttl: String?
+    var wait: String?
+
+    var json: String { object(["capacity": capacity?.json, "deadlock_priority": deadlockPriority?.json, "fair": fair?.json, "max_hold": maxHold?.json, "max_queue": maxQueue?.json, "min_hold": minHold?.json, "note": note?.json, "on_unavailable": onUnavailable?.json, "permits": permits?.json, "priority": priority?.json, "renew": renew?.json, "shared": shared?.json, "ttl": ttl?.json, "wait": wait?.json]) }
+}
+
 /// The lock and the options of a release request.
-struct ReleaseRequestSpec: Argument {
+struct ReleaseRequestSpec: Argument, Hashable {
     var name: String
     var reason: String
     var gracePeriod: String
@@ -92,7 +99,7 @@ struct ReleaseRequestSpec: Argument {
 }
 
 /// A retry policy. A field that is absent has its default.
-struct RetrySpec: Argument {
+struct RetrySpec: Argument, Hashable {
     var breakerThreshold: Int?
     var initialDelay: String?
     var maxDelay: String?
@@ -103,7 +110,7 @@ struct RetrySpec: Argument {
 
 /// A retry policy. By default, an action has 3 attempts and a compensation 10, with delays that
 /// double from 100 ms to 10 s.
-struct SagaRetrySpec: Argument {
+struct SagaRetrySpec: Argument, Hashable {
     var initialDelay: String?
     var maxAttempts: Int?
     var maxDelay: String?
@@ -112,7 +119,7 @@ struct SagaRetrySpec: Argument {
 }
 
 /// The locks that one step requires.
-struct SagaStepLocks: Argument {
+struct SagaStepLocks: Argument, Hashable {
     var step: String
     var names: [String]
 
@@ -120,7 +127,7 @@ struct SagaStepLocks: Argument {
 }
 
 /// One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input.
-struct SagaStepSpec: Argument {
+struct SagaStepSpec: Argument, Hashable {
     var name: String
     /// Whether the user supplied a compensation.
     var hasCompensation: Bool
@@ -137,7 +144,7 @@ struct SagaStepSpec: Argument {
 }
 
 /// One entry of the metadata to publish. Of entries with the same key, the last one counts.
-struct ServiceMetadataInput: Argument {
+struct ServiceMetadataInput: Argument, Hashable {
     var key: String
     var value: String
 
@@ -190,7 +197,7 @@ enum Messages {
 
     /// Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it.
     static func cacheSet(key: String, value: Data? = nil) -> Request<Empty> {
-        Request(name: "CacheSet", json: object(["key": key.json, "value": value?.json]))
+        Request(name: "CacheSet", json: object(["key": key.json, "value": value?.json]), bytes: value)
     }
 
     /// Removes a key's value. The result of a load in progress is not cached.
@@ -229,7 +236,7 @@ enum Messages {
     /// Caches the value that was produced under a lease, or its absence. Returns false if the key was
     /// invalidated, written or taken over meanwhile. The caller returns its own value in either case.
     static func cacheStore(value: Data? = nil) -> Request<Bool> {
-        Request(name: "CacheStore", json: object(["value": value?.json]))
+        Request(name: "CacheStore", json: object(["value": value?.json]), bytes: value)
     }
 
     /// Reports that no value was produced under a lease. The client's callers that wait for the load fail
@@ -238,15 +245,10 @@ enum Messages {
         Request(name: "CacheFail", json: object(["error": error.json]))
     }
 
-    /// Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing.
+    /// Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
+    /// needs no closing.
     static func openBatcher(flushInterval: String? = nil, size: Int? = nil) -> Spec {
         Spec(name: "OpenBatcher", json: object(["flush_interval": flushInterval?.json, "size": size?.json]))
-    }
-
-    /// Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
-    /// queue. A lock that has an owner or is not fair is acquired without batching.
-    static func batcherAcquire(lock: LockSpec, tryOnly: Bool? = nil) -> Acquisition {
-        Acquisition(name: "BatcherAcquire", json: object(["lock": lock.json, "try_only": tryOnly?.json]))
     }
 
     /// Creates a client.
@@ -342,12 +344,12 @@ enum Messages {
 
     /// Becomes the leader of the election with the lock's name.
     static func campaign(lock: LockSpec, value: Data, tryOnly: Bool? = nil) -> Acquisition {
-        Acquisition(name: "Campaign", json: object(["lock": lock.json, "value": value.json, "try_only": tryOnly?.json]))
+        Acquisition(name: "Campaign", json: object(["lock": lock.json, "value": value.json, "try_only": tryOnly?.json]), bytes: value)
     }
 
     /// Publishes a new value under a leadership lease.
     static func proclaim(value: Data) -> Request<Empty> {
-        Request(name: "Proclaim", json: object(["value": value.json]))
+        Request(name: "Proclaim", json: object(["value": value.json]), bytes: value)
     }
 
     /// Returns an election's leader, if it has one.
@@ -483,11 +485,6 @@ enum Messages {
         Request(name: "CancelMinHold", json: object([:]))
     }
 
-    /// Makes the exit hook leave the leases to expire, because their thread may still be working.
-    static func expireAtExit() -> Request<Empty> {
-        Request(name: "ExpireAtExit", json: object([:]))
-    }
-
     /// Turns a write lease into a read lease.
     static func downgrade() -> Request<Empty> {
         Request(name: "Downgrade", json: object([:]))
@@ -504,9 +501,9 @@ enum Messages {
         Request(name: "Detach", json: object([:]))
     }
 
-    /// Acquires a lock, through a client or a managed lock.
-    static func acquireLock(lock: LockSpec, tryOnly: Bool? = nil) -> Acquisition {
-        Acquisition(name: "AcquireLock", json: object(["lock": lock.json, "try_only": tryOnly?.json]))
+    /// Parses options for any number of acquires. The handle refers to no client, so all can share it.
+    static func parseOptions(options: OptionsSpec) -> Spec {
+        Spec(name: "ParseOptions", json: object(["options": options.json]))
     }
 
     /// Takes over a detached lease, through a client.
@@ -529,7 +526,7 @@ enum Messages {
         Spec(name: "OpenManager", json: object(["format": format.json, "config": config.json, "client": client.json]))
     }
 
-    /// Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`.
+    /// Opens a lock that the configuration describes. Its handle can acquire it, and accepts `Resize`.
     static func openManagedLock(name: String, lockType: LockType) -> Spec {
         Spec(name: "OpenManagedLock", json: object(["name": name.json, "lock_type": lockType.json]))
     }
@@ -660,7 +657,7 @@ enum Messages {
     /// Starts a saga through its definition, and always returns the lease of its run. If the id exists,
     /// it waits until no other process runs that saga, and continues it.
     static func startSaga(id: String, input: Data, locks: [SagaStepLocks]) -> Acquisition {
-        Acquisition(name: "StartSaga", json: object(["id": id.json, "input": input.json, "locks": locks.json]))
+        Acquisition(name: "StartSaga", json: object(["id": id.json, "input": input.json, "locks": locks.json]), bytes: input)
     }
 
     /// Takes over a saga through its definition. Returns the lease of its run, or no lease if another
@@ -711,7 +708,7 @@ enum Messages {
 
     /// Reports that a task succeeded. It is ignored if the task's lease was lost.
     static func completeSagaTask(result: Data? = nil) -> Request<Empty> {
-        Request(name: "CompleteSagaTask", json: object(["result": result?.json]))
+        Request(name: "CompleteSagaTask", json: object(["result": result?.json]), bytes: result)
     }
 
     /// Reports that a task failed. It is ignored if the task's lease was lost.
@@ -722,11 +719,6 @@ enum Messages {
     /// Creates a tracer.
     static func openTracer() -> Spec {
         Spec(name: "OpenTracer", json: object([:]))
-    }
-
-    /// Opens the caller's current span, from a tracer.
-    static func openTraceParent(traceparent: String) -> Spec {
-        Spec(name: "OpenTraceParent", json: object(["traceparent": traceparent.json]))
     }
 
     /// The spans of a tracer. It never ends.

@@ -8,7 +8,7 @@ public struct RWLock: Sendable {
     /// The read lock.
     public var read: Lock {
         var spec = write.spec
-        spec.shared = true
+        spec.options.shared = true
         return Lock(handle: write.handle, spec: spec)
     }
 

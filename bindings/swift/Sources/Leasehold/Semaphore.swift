@@ -16,8 +16,8 @@ public struct Semaphore: Sendable {
     /// Requests are granted in arrival order, so one that does not fit blocks those behind it.
     public func permits(_ count: Int = 1) -> Lock {
         var spec = lock.spec
-        spec.permits = count
-        spec.capacity = capacity
+        spec.options.permits = count
+        spec.options.capacity = capacity
         return Lock(handle: lock.handle, spec: spec)
     }
 

@@ -1,3 +1,4 @@
+import Foundation
 import LeaseholdNative
 import LeaseholdTesting
 import XCTest
@@ -10,6 +11,25 @@ final class FeaturesTests: XCTestCase {
     func testEveryErrorCodeHasACase() throws {
         let codes = try Handle.root.callLocal(Messages.errorCodes())
         XCTAssertEqual(Set(codes), Set(LockError.Code.allCases.map(\.rawValue)))
+    }
+
+    func testOptionsAreParsedOnceForAllNamesAndOwners() throws {
+        let client = try Client(url: "memory://")
+        let handles = try ["a", "b"].map { name in
+            let lock = client.lock(name, ttl: oneHour, options: LockOptions(owner: client.newOwner()))
+            return try LockAttempt(lock: lock.spec, tryOnly: false).parsedOptions()
+        }
+        XCTAssertTrue(handles[0] === handles[1])
+    }
+
+    func testBytesCrossBesideTheJSON() async throws {
+        let value = Data((0..<50_000).map(UInt8.init(truncatingIfNeeded:))).dropFirst(3)
+        XCTAssertLessThan(Messages.cacheSet(key: "page", value: value).json.count, 50)
+        let election = try Client(url: "memory://").election("a", ttl: oneHour)
+        let leadership = try await election.campaign(value)
+        let leader = try await election.leader()
+        XCTAssertEqual(leader?.value, value)
+        await leadership.resign()
     }
 
     func testEventsMetricsAndStatistics() async throws {
