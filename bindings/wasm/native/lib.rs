@@ -1,5 +1,6 @@
 //! Exports the five types of `leasehold-ffi` to JavaScript, with the interface of Node's native
-//! module. They are documented in that crate.
+//! module. They are documented in that crate. `under` and `traced` are left out, because the package
+//! has neither an asynchronous context nor tracing.
 //!
 //! A failure is thrown as an `Error` whose message is the error's JSON.
 #![cfg(target_arch = "wasm32")]
@@ -10,7 +11,7 @@ mod transport;
 
 use std::sync::Arc;
 
-use js_sys::Function;
+use js_sys::{Function, Object, Reflect, Uint8Array};
 use leasehold::raw::redis::TransportFactory;
 use leasehold_ffi as ffi;
 use send_wrapper::SendWrapper;
@@ -20,6 +21,18 @@ type Result<T> = std::result::Result<T, JsError>;
 
 fn throw(error: ffi::Error) -> JsError {
     JsError::new(&ffi::error_json(&error))
+}
+
+fn to_payload(json: String, bytes: Option<Vec<u8>>) -> ffi::Payload {
+    ffi::Payload { json, bytes: bytes.unwrap_or_default() }
+}
+
+fn from_payload(payload: ffi::Payload) -> Object {
+    let object = Object::new();
+    // Setting a property of a new object cannot fail.
+    let _ = Reflect::set(&object, &"json".into(), &payload.json.into());
+    let _ = Reflect::set(&object, &"bytes".into(), &Uint8Array::from(&payload.bytes[..]));
+    object
 }
 
 #[wasm_bindgen(start)]
@@ -43,12 +56,24 @@ impl Handle {
         self.0.open(name, json).map(Self).map_err(throw)
     }
 
-    pub fn start(&self, name: &str, json: &str) -> Operation {
-        Operation(self.0.start(name, json))
+    pub fn start(&self, name: &str, json: String, bytes: Option<Vec<u8>>) -> Operation {
+        Operation(self.0.start(name, to_payload(json, bytes)))
     }
 
-    pub fn acquire(&self, name: &str, json: &str) -> Operation {
-        Operation(self.0.acquire(name, json))
+    pub fn acquire(&self, name: &str, json: String, bytes: Option<Vec<u8>>) -> Operation {
+        Operation(self.0.acquire(name, to_payload(json, bytes)))
+    }
+
+    pub fn lock(
+        &self,
+        name: &str,
+        options: &Handle,
+        owner: Option<String>,
+        try_only: bool,
+    ) -> Operation {
+        let options = Some(&options.0);
+        let owner = owner.as_deref();
+        Operation(self.0.lock(&ffi::LockCall { name, options, owner, wait: None, try_only }))
     }
 
     pub fn subscribe(&self, name: &str, json: &str) -> Result<Subscription> {
@@ -76,9 +101,14 @@ impl Operation {
         self.0.notify(&queue.0, id as u64)
     }
 
-    #[wasm_bindgen(js_name = takeJson)]
-    pub fn take_json(&self) -> Result<String> {
-        self.0.take().map(ffi::Output::into_json).map_err(throw)
+    #[wasm_bindgen(js_name = takeResponse)]
+    pub fn take_response(&self) -> Result<Object> {
+        Ok(from_payload(self.0.take().map_err(throw)?.into_response()))
+    }
+
+    #[wasm_bindgen(js_name = takeStatus)]
+    pub fn take_status(&self) -> Result<JsValue> {
+        Ok(self.0.take().map_err(throw)?.into_status().code().into())
     }
 
     #[wasm_bindgen(js_name = takeLease)]
@@ -160,7 +190,7 @@ impl Subscription {
 
     #[wasm_bindgen(js_name = tryNext)]
     pub fn try_next(&self) -> JsValue {
-        nullable(self.0.try_next())
+        nullable(self.0.try_next().map(from_payload))
     }
 }
 
