@@ -4,9 +4,7 @@ mod common;
 
 use common::*;
 use leasehold::ErrorKind;
-use leasehold_ffi::{
-    CompletionQueue, Handle, LeaseHandle, LockCall, Operation, Payload, ReleaseStatus,
-};
+use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, LockCall, Operation, ReleaseStatus};
 use serde_json::{Value, json};
 
 fn client() -> Handle {
@@ -47,7 +45,7 @@ fn for_each_acquisition(test: impl Fn(&Handle, Operation)) {
         ("AcquireAdaptive", json!({ "lock": lock("a") })),
         ("AcquireAll", json!({ "locks": [lock("a"), lock("b")] })),
         ("TryAcquireEach", json!({ "locks": [lock("a"), lock("b")] })),
-        ("Campaign", json!({ "lock": lock("a"), "value": [0, 0] })),
+        ("Campaign", json!({ "lock": lock("a"), "value": "" })),
         ("EnterBarrier", json!({ "lock": lock("a"), "parties": 1 })),
     ] {
         println!("{name}");
@@ -103,7 +101,7 @@ fn a_cancelled_attempt_does_not_block_the_next_call() {
         let waiter = acquire(&client, "a");
         assert!(!waiter.is_done());
         waiter.cancel();
-        response(&holder.release()).unwrap();
+        release(&holder).unwrap();
     }
 }
 
@@ -122,11 +120,8 @@ fn parsed_options_serve_any_client_name_and_owner() {
 
         let waiter = client.lock(&LockCall { owner: None, wait: Some("1ms"), ..first });
         assert_eq!(lease(&waiter).err().unwrap().kind(), ErrorKind::Timeout);
-        for expected in [ReleaseStatus::Released, ReleaseStatus::AlreadyReleased] {
-            let release = holder.release();
-            assert!(release.wait_timeout(TIMEOUT));
-            assert_eq!(release.take().unwrap().into_status(), expected);
-        }
+        assert_eq!(release(&holder).unwrap(), ReleaseStatus::Released);
+        assert_eq!(release(&holder).unwrap(), ReleaseStatus::AlreadyReleased);
     }
 }
 
@@ -169,13 +164,13 @@ fn an_event_waits_until_it_is_taken() {
     assert_eq!(next_event(&changes), Value::Null);
     changes.ready().cancel();
     let waits = [changes.ready(), changes.ready()];
-    let json = json!({ "lock": lock("a"), "value": [0, 1] }).to_string();
-    let campaign = client.acquire("Campaign", Payload { json, bytes: vec![7] });
+    let campaign =
+        start_acquisition(&client, "Campaign", json!({ "lock": lock("a"), "value": "x" }));
     for wait in waits {
         assert_eq!(response(&wait).unwrap(), true);
         wait.cancel();
     }
-    assert_eq!(changes.try_next().unwrap().bytes, [7]);
+    assert_eq!(next_event(&changes)["value"], "x");
     assert_eq!(changes.try_next(), None);
     campaign.cancel();
     assert_eq!(next_event(&changes), Value::Null, "a cancelled leader resigns");
@@ -190,7 +185,7 @@ fn release_requests_end_with_the_lease() {
     let request = start(&client, "RequestRelease", request);
     assert_eq!(next_event(&requests)["reason"], "deploy");
     let last = requests.ready();
-    response(&lease.release()).unwrap();
+    release(&lease).unwrap();
     assert_eq!(response(&last).unwrap(), false);
     assert_eq!(response(&request).unwrap()["status"], "released");
 }
@@ -205,7 +200,7 @@ fn an_invalid_message_names_its_field() {
             "new_capacity: invalid",
         ),
         (call(&lease, "Extend", json!({ "ttl": "nan" })), "ttl is NaN"),
-        (call(&lease, "Proclaim", json!({ "value": [0, 0] })), "this is not a leadership lease"),
+        (call(&lease, "Proclaim", json!({ "value": "" })), "this is not a leadership lease"),
     ] {
         let error = error.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
@@ -221,7 +216,7 @@ fn an_adaptive_lock_records_only_holds_that_the_user_released() {
     for _ in 0..5 {
         let lease = held(&acquire());
         assert!(lease.remaining().as_secs() <= 30, "the requested ttl is ignored");
-        [(); 2].into_iter().for_each(|()| drop(response(&lease.release())));
+        [(); 2].into_iter().for_each(|()| drop(release(&lease)));
         let cancelled = acquire();
         held(&cancelled);
         cancelled.cancel();

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use leasehold::Result;
-use leasehold_ffi::{Handle, LeaseHandle, Operation, Subscription};
+use leasehold_ffi::{Handle, LeaseHandle, Operation, Payload, ReleaseStatus, Subscription};
 use serde_json::{Value, json};
 
 /// A wait that takes longer than this has hung.
@@ -18,12 +18,33 @@ pub fn open(parent: &Handle, name: &str, spec: Value) -> Result<Handle> {
     parent.open(name, &spec.to_string())
 }
 
+/// Sends the text in the field `value` or `input` as a byte string.
+fn encode(mut message: Value) -> Payload {
+    let mut bytes = Vec::new();
+    for field in ["value", "input"] {
+        if let Some(text) = message[field].as_str() {
+            bytes = text.into();
+            message[field] = json!([0, bytes.len()]);
+        }
+    }
+    Payload { json: message.to_string(), bytes }
+}
+
+/// Turns the byte string in the field `value` into text.
+fn decode(payload: Payload) -> Value {
+    let mut record: Value = serde_json::from_str(&payload.json).expect("JSON");
+    if let Ok([start, end]) = serde_json::from_value::<[usize; 2]>(record["value"].clone()) {
+        record["value"] = String::from_utf8_lossy(&payload.bytes[start..end]).into();
+    }
+    record
+}
+
 pub fn start(handle: &Handle, name: &str, request: Value) -> Operation {
-    handle.start(name, request.to_string().as_str().into())
+    handle.start(name, encode(request))
 }
 
 pub fn start_acquisition(handle: &Handle, name: &str, acquisition: Value) -> Operation {
-    handle.acquire(name, acquisition.to_string().as_str().into())
+    handle.acquire(name, encode(acquisition))
 }
 
 pub fn call(handle: &Handle, name: &str, request: Value) -> Result<Value> {
@@ -36,7 +57,13 @@ pub fn subscribe(handle: &Handle, name: &str, topic: Value) -> Subscription {
 
 pub fn response(operation: &Operation) -> Result<Value> {
     assert!(operation.wait_timeout(TIMEOUT), "timed out");
-    Ok(serde_json::from_str(&operation.take()?.into_response().json).expect("JSON"))
+    Ok(decode(operation.take()?.into_response()))
+}
+
+pub fn release(lease: &LeaseHandle) -> Result<ReleaseStatus> {
+    let operation = lease.release();
+    assert!(operation.wait_timeout(TIMEOUT), "timed out");
+    Ok(operation.take()?.into_status())
 }
 
 pub fn lease(operation: &Operation) -> Result<Option<LeaseHandle>> {
@@ -46,7 +73,7 @@ pub fn lease(operation: &Operation) -> Result<Option<LeaseHandle>> {
 
 pub fn next_event(subscription: &Subscription) -> Value {
     assert_eq!(response(&subscription.ready()).expect("an event"), true);
-    serde_json::from_str(&subscription.try_next().expect("an event").json).expect("JSON")
+    decode(subscription.try_next().expect("an event"))
 }
 
 pub fn inspect(client: &Handle, name: &str) -> Value {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Step;
 use super::messages::*;
-use super::runner::{Runner, bytes, duration, ok};
+use super::runner::{Runner, duration, ok};
 
 impl Runner {
     /// Runs a recipe's step, and passes any other step on.
@@ -52,13 +52,13 @@ impl Runner {
 }
 
 fn acquire(handle: &Handle, name: &str, request: Value) -> Result<Option<LeaseHandle>> {
-    lease(&handle.acquire(name, &request.to_string()))
+    lease(&start_acquisition(handle, name, request))
 }
 
 /// Sends the outcome of a user's function, and releases its lease.
 fn report(lease: &LeaseHandle, name: &str, outcome: Value) -> Result<()> {
     call(&lease.handle(), name, outcome)?;
-    response(&lease.release()).map(drop)
+    release(lease).map(drop)
 }
 
 fn take_permits(client: &Handle, step: &Step) -> Result<Value> {
@@ -95,18 +95,14 @@ fn use_cache(client: &Handle, step: &Step) -> Result<Value> {
             Value::Null => {
                 acquire(&open(&cache, "CacheOpenMiss", key())?, "CacheBeginLoad", json!({}))?
             }
-            mut entry => {
-                let value: Option<Vec<u8>> =
-                    serde_json::from_value(entry["value"].take()).expect("bytes");
-                return Ok(String::from_utf8_lossy(value.as_deref().unwrap_or(b"absent")).into());
-            }
+            entry => return Ok(entry["value"].as_str().unwrap_or("absent").into()),
         },
     };
     let lease = lease.expect("a lease");
     if let Some(error) = &step.note {
         return report(&lease, "CacheFail", json!({ "error": error })).map(|()| "failed".into());
     }
-    report(&lease, "CacheStore", json!({ "value": bytes(step) }))?;
+    report(&lease, "CacheStore", json!({ "value": step.value }))?;
     Ok(step.value.as_deref().unwrap_or("absent").into())
 }
 
@@ -117,7 +113,7 @@ fn run_saga(client: &Handle, step: &Step) -> Result<Value> {
         })
         .unzip();
     let saga = open(client, "OpenSaga", json!({ "name": step.lock, "steps": steps }))?;
-    let request = json!({ "id": step.who, "input": [], "locks": locks });
+    let request = json!({ "id": step.who, "input": "", "locks": locks });
     let run = acquire(&saga, "StartSaga", request)?.expect("a run");
     let mut log = Vec::new();
     while let Some(task) = acquire(&run.handle(), "NextSagaTask", json!({}))? {
@@ -132,7 +128,7 @@ fn run_saga(client: &Handle, step: &Step) -> Result<Value> {
         }
     }
     log.push(call(&run.handle(), "GetSagaRunStatus", json!({}))?["state"].take());
-    response(&run.release()).map(|_| log.into())
+    release(&run).map(|_| log.into())
 }
 
 fn describe(instances: &Value) -> Vec<String> {

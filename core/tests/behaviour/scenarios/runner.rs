@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::process::Command;
 
 use leasehold::Result;
-use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, Operation, Subscription};
+use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, LockCall, Operation, Subscription};
 use leasehold_testkit::deployments::Target;
 use leasehold_testkit::proxy::{Fault, Proxy};
 use leasehold_testkit::suite::Need;
@@ -70,15 +70,22 @@ pub(super) fn duration(millis: Option<f64>) -> Option<String> {
     millis.map(|millis| (millis / 1000.0).to_string())
 }
 
-fn lock_spec(step: &Step, name: &str) -> Value {
+fn options(step: &Step) -> Value {
     json!({
-        "name": name, "shared": step.read, "permits": step.permits, "capacity": step.capacity,
+        "shared": step.read, "permits": step.permits, "capacity": step.capacity,
         "ttl": duration(step.ttl), "wait": duration(step.wait), "renew": step.renew,
         "max_hold": duration(step.max_hold), "min_hold": duration(step.min_hold),
-        "owner": step.owner.map(|id| format!("{id:x}")), "priority": step.priority,
-        "deadlock_priority": step.deadlock_priority, "max_queue": step.max_queue, "note": step.note,
-        "on_unavailable": step.on_unavailable,
+        "priority": step.priority, "deadlock_priority": step.deadlock_priority,
+        "max_queue": step.max_queue, "note": step.note, "on_unavailable": step.on_unavailable,
     })
+}
+
+fn owner(step: &Step) -> Option<String> {
+    step.owner.map(|id| format!("{id:x}"))
+}
+
+fn lock_spec(step: &Step, name: &str) -> Value {
+    json!({ "name": name, "owner": owner(step), "options": options(step) })
 }
 
 fn lock_specs(step: &Step) -> Vec<Value> {
@@ -94,7 +101,7 @@ impl Runner {
             "acquire" | "try" => self.start(step).and_then(|()| self.outcome(&step.who)),
             "outcome" => self.outcome(&step.who),
             "each" => self.each(step),
-            "release" => response(&self.leases[&step.who].release()),
+            "release" => Ok(release(&self.leases[&step.who])?.code().into()),
             "extend" => {
                 to_lease("Extend", json!({ "ttl": duration(step.ttl.or(Some(0.0))) })).map(ok)
             }
@@ -104,7 +111,8 @@ impl Runner {
             "downgrade" => to_lease("Downgrade", json!({})).map(ok),
             "upgrade" => to_lease("Upgrade", json!({})).map(ok),
             "proclaim" => {
-                to_lease("Proclaim", json!({ "value": bytes(step).unwrap_or_default() })).map(ok)
+                to_lease("Proclaim", json!({ "value": step.value.as_deref().unwrap_or_default() }))
+                    .map(ok)
             }
             "leave" => to_lease("LeaveBarrier", json!({ "wait": duration(step.wait) })).map(ok),
             "mode" => Ok(to_lease("DescribeLease", json!({}))?["mode"].take()),
@@ -139,7 +147,7 @@ impl Runner {
         let (client, who, name) = (self.client(step), step.who.clone(), &step.lock);
         let holder = step.holder.as_ref().map(|who| self.token(who));
         let is_expected = |leader: &Value| {
-            leader["fencing_token"] == json!(holder) && leader["value"] == json!(bytes(step))
+            leader["fencing_token"] == json!(holder) && leader["value"] == json!(step.value)
         };
         match step.r#do.as_str() {
             "start" => self.start(step)?,
@@ -189,23 +197,31 @@ impl Runner {
     fn start(&mut self, step: &Step) -> Result<()> {
         let (lock, try_only, wait) =
             (lock_spec(step, &step.lock), step.r#do == "try", duration(step.wait));
-        let acquire = |name, fields: Value| self.client(step).acquire(name, &fields.to_string());
+        let acquire = |name, fields: Value| start_acquisition(&self.client(step), name, fields);
         let operation = if step.latch.is_some() {
             start(&self.latch(step)?, "AwaitLatch", json!({ "wait": wait }))
-        } else if let Some(value) = bytes(step) {
+        } else if let Some(value) = &step.value {
             acquire("Campaign", json!({ "lock": lock, "value": value, "try_only": try_only }))
         } else if let Some(parties) = step.parties {
             acquire("EnterBarrier", json!({ "lock": lock, "parties": parties }))
-        } else if step.batched {
-            let request = json!({ "lock": lock, "try_only": try_only }).to_string();
-            open(&self.client(step), "OpenBatcher", json!({}))?.acquire("BatcherAcquire", &request)
         } else if !step.locks.is_empty() {
             acquire(
                 "AcquireAll",
                 json!({ "locks": lock_specs(step), "wait": wait, "try_only": try_only }),
             )
         } else {
-            acquire("AcquireLock", json!({ "lock": lock, "try_only": try_only }))
+            let mut source = self.client(step);
+            if step.batched {
+                source = open(&source, "OpenBatcher", json!({}))?;
+            }
+            let options = json!({ "options": options(step) });
+            source.lock(&LockCall {
+                name: &step.lock,
+                options: Some(&open(&Handle::default(), "ParseOptions", options)?),
+                owner: owner(step).as_deref(),
+                wait: None,
+                try_only,
+            })
         };
         self.calls.insert(step.who.clone(), (operation, step.latch.is_none()));
         Ok(())
@@ -224,15 +240,16 @@ impl Runner {
         let holder = step.holder.as_ref().expect("a holder");
         let ticket = self.tickets[holder].clone() + step.value.as_deref().unwrap_or_default();
         let operation =
-            self.client(step).acquire("Resume", &json!({ "ticket": ticket }).to_string());
+            start_acquisition(&self.client(step), "Resume", json!({ "ticket": ticket }));
         self.leases.insert(step.who.clone(), lease(&operation)?.expect("a lease"));
         assert_eq!(self.token(&step.who), self.token(holder));
         Ok("held".into())
     }
 
     fn each(&mut self, step: &Step) -> Result<Value> {
-        let message = json!({ "locks": lock_specs(step) }).to_string();
-        let all = lease(&self.client(step).acquire("TryAcquireEach", &message))?.expect("results");
+        let message = json!({ "locks": lock_specs(step) });
+        let all = lease(&start_acquisition(&self.client(step), "TryAcquireEach", message))?
+            .expect("results");
         let results = call(&all.handle(), "EachResults", json!({}))?;
         let results = results.as_array().expect("a list").iter().zip(&step.locks);
         let outcome = |(result, name): (&Value, &String)| match result["part"].as_u64() {
@@ -293,10 +310,6 @@ impl Runner {
     fn tokens(&self, step: &Step) -> Vec<u64> {
         step.order.iter().map(|who| self.token(who)).collect()
     }
-}
-
-pub(super) fn bytes(step: &Step) -> Option<&[u8]> {
-    step.value.as_ref().map(String::as_bytes)
 }
 
 fn await_loss(lease: &LeaseHandle) -> Option<&'static str> {
