@@ -1,5 +1,6 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
 import java.util.concurrent.TimeUnit;
 import net.javacrumbs.shedlock.core.LockProvider;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
@@ -95,7 +96,7 @@ public final class Peer {
         // The version comes from the jar's name, because ShedLock's manifest has none.
         String jar = library.getProtectionDomain().getCodeSource().getLocation().getPath();
         System.out.println("ready " + jar.replaceAll(".*-|\\.jar$", ""));
-        BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
+        BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             String response;
             try {
