@@ -18,7 +18,7 @@ demo-flash-sale: preflight ## Chart four designs of a flash sale, then kill and 
 	@$(NATIVE)/flash-sale $(ARGS)
 
 .PHONY: run-bench bench-chart
-run-bench: PROFILE := release
+run-bench: PROFILE := dist
 run-bench: preflight server-redis servers peers $(VENV)/for-bench
 	$(CARGO_BUILD) $(WORKSPACE) --lib --bin bench --bin leasehold-bindgen --bin leasehold-wasm-bindgen
 	@$(SUBMAKE) place-python place-node place-kotlin place-wasm place-swift PROFILE=$(PROFILE)
