@@ -6,40 +6,73 @@ import matplotlib.pyplot as plt
 
 ROOT = Path(__file__).parents[1]
 LINES = (ROOT / "bench/README.md").read_text().splitlines()
+# The number of waiters with which the other libraries are measured.
+WAITERS = "100"
+
+# A label, and the figures of leasehold and of what it is compared with.
+Pair = tuple[str, list[str], list[str]]
 
 
-def read_table(heading: str) -> dict[str, dict[str, list[str]]]:
-    """Returns the figures of the table whose first cell is `heading`, by group and implementation."""
+def read_table(heading: str) -> list[list[str]]:
+    """Returns the rows of the table whose first cell is `heading`."""
     start = next(index for index, line in enumerate(LINES) if line.startswith(f"| {heading} |"))
-    groups: dict[str, dict[str, list[str]]] = {}
-    for line in LINES[start + 2 : LINES.index("", start)]:
-        group, implementation, *figures = (cell.strip() for cell in line.split("|")[1:-1])
-        groups.setdefault(group, {})[implementation] = figures
-    return groups
+    lines = LINES[start + 2 : LINES.index("", start)]
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines]
 
 
-def draw(heading: str, title: str, other: str, file: str) -> None:
-    """Compares the first and the last implementation of each group, at the 0.5 ms round trip."""
-    groups = {name: rows for name, rows in read_table(heading).items() if len(rows) > 1}
-    size = (9, 1 + 0.48 * len(groups))
-    figure, panels = plt.subplots(1, 2, figsize=size, sharey=True, layout="constrained")
-    series = [("leasehold", "#2563eb", -0.2, 0), (other, "#9ca3af", 0.2, -1)]
-    for column, (panel, tasks) in enumerate(zip(panels, ["1 task", "64 tasks"], strict=True)):
-        for label, color, offset, row in series:
-            values = [int(list(rows.values())[row][column]) for rows in groups.values()]
+def pair_up(rows: list[list[str]]) -> list[Pair]:
+    """Pairs each other implementation with leasehold in the same group."""
+    ours = {group: figures for group, name, *figures in rows if name == "leasehold"}
+    others = [row for row in rows if row[1] != "leasehold"]
+    return [
+        (f"{group} vs {name.replace('`', '')}", ours[group], figures)
+        for group, name, *figures in others
+    ]
+
+
+def draw_panels(panels, pairs: list[Pair], columns: dict[int, str], other: str) -> None:
+    """Draws one panel of bars for each of `columns`, which maps a figure's index to its title."""
+    series = [("leasehold", "#2563eb", -0.2, 1), (other, "#9ca3af", 0.2, 2)]
+    for panel, (column, title) in zip(panels, columns.items(), strict=True):
+        for label, color, offset, side in series:
+            values = [int(pair[side][column]) for pair in pairs]
             positions = [index + offset for index in range(len(values))]
             bars = panel.barh(positions, values, 0.38, label=label, color=color)
             panel.bar_label(bars, fmt="{:,.0f}", padding=3, fontsize=8)
-        panel.set(title=tasks, xticks=[], xmargin=0.15)
+        panel.set(xticks=[], xmargin=0.15)
+        panel.set_title(title, fontsize=10)
         panel.spines[["top", "right", "bottom"]].set_visible(False)
-    labels = [f"{name} vs {list(rows)[-1]}" for name, rows in groups.items()]
-    panels[0].set_yticks(range(len(groups)), labels)
+    panels[0].set_yticks(range(len(pairs)), [label for label, _, _ in pairs])
     panels[0].invert_yaxis()
-    panels[1].legend(loc="lower right", frameon=False)
-    figure.suptitle(f"{title}, at a 0.5 ms round trip")
+
+
+def draw(file: str, other: str, *sections: tuple[list[Pair], dict[int, str]]) -> None:
+    """Draws one row of two panels for each section."""
+    heights = [len(pairs) for pairs, _ in sections]
+    size = (10, 0.4 + 0.5 * len(sections) + 0.42 * sum(heights))
+    figure = plt.figure(figsize=size, layout="constrained")
+    rows = figure.subplots(len(sections), 2, sharey="row", squeeze=False, height_ratios=heights)
+    for panels, (pairs, columns) in zip(rows, sections, strict=True):
+        draw_panels(panels, pairs, columns, other)
+    legend = rows[0][0].get_legend_handles_labels()
+    figure.legend(*legend, loc="outside lower center", ncols=2, frameon=False)
     figure.savefig(ROOT / "docs/images" / file, dpi=110)
 
 
-CYCLES = "Acquire/release cycles per second"
-draw("cycles per second", f"{CYCLES} on Redis", "other library", "benchmark.png")
-draw("store", f"{CYCLES} in Rust", "raw protocol", "benchmark-stores.png")
+UNCONTENDED = {
+    0: "Free locks, 1 task: cycles per second\n(0.5 ms round trip)",
+    1: "Free locks, 64 tasks: cycles per second\n(0.5 ms round trip)",
+}
+CONTENDED = {
+    2: f"One lock, {WAITERS} waiters: grants per second\n(loopback)",
+    3: f"One lock, {WAITERS} waiters: p99 wait in ms\n(loopback, lower is better)",
+}
+languages = [row for row in read_table("cycles per second") if row[1] != "two raw scripts"]
+contention = [row for row in read_table("one lock on") if row[3] == WAITERS]
+draw(
+    "benchmark.png",
+    "other library",
+    (pair_up(languages), UNCONTENDED),
+    (pair_up(contention), CONTENDED),
+)
+draw("benchmark-stores.png", "raw protocol", (pair_up(read_table("store")), UNCONTENDED))

@@ -28,7 +28,7 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
     let duration = 4 * Duration::from_millis(arguments.millis);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     println!(
-        "| store | | clients | waiters | grants per second | p99 wait, ms | unrelated lock, p99 ms |"
+        "| one lock on | | clients | waiters | grants per second | p99 wait, ms | unrelated lock, p99 ms |"
     );
     println!("|---|---|--:|--:|--:|--:|--:|");
     let ours = |store: &str, url: &str| {
