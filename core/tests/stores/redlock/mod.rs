@@ -35,6 +35,7 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     offers::offer_below_a_stored_token_is_declined,
     offers::node_that_has_lost_its_tokens_declines_offers,
     offers::lost_race_does_not_keep_the_winner_off_a_node,
+    offers::node_that_loses_a_lease_twice_gets_it_back_twice,
     votes::tokens_increase_across_majorities_and_restarts,
     votes::tokens_increase_after_all_nodes_lose_their_data,
     votes::failed_round_withdraws_its_votes,

@@ -74,3 +74,15 @@ pub(super) fn lost_race_does_not_keep_the_winner_off_a_node(nodes: &Redlock) {
     assert_eq!(nodes.0[0].commandstats()["set"].0, 3, "the key, the token, and its undo");
     assert_eq!(last_token(nodes, 0), "7");
 }
+
+pub(super) fn node_that_loses_a_lease_twice_gets_it_back_twice(nodes: &Redlock) {
+    let client = connect(&nodes.url());
+    let lease = acquire(&client, "x", TTL);
+    for _ in 0..3 {
+        eventually("node 0 has the lease", || {
+            block_on(lease.extend(TTL)).expect("renewed");
+            !nodes.0[0].admin(&["KEYS", "x"]).list().is_empty()
+        });
+        nodes.delete(0, "x");
+    }
+}

@@ -65,8 +65,10 @@ local function save(record, duration)
     call('SET', lock_key, record.attempt, 'PX', int(duration))
   end
   if record.token > 0 and record.token ~= stored_token then
-    -- The last token changes in any case, which abort.lua relies on.
-    call('SET', last_token_key, int(math.max(record.token, last_token + 1)))
+    -- A grant changes the last token in any case, which abort.lua relies on. A copy must not raise it
+    -- above its own token, or the node would reject the next copy.
+    local step = record.round == FINAL_ROUND and 0 or 1
+    call('SET', last_token_key, int(math.max(record.token, last_token + step)))
     record.floor = last_token
   end
   call('HSET', state_key, 'attempt', record.attempt, 'round', int(record.round), 'token', int(record.token),
