@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::database::{Database, Plan, Queues, TIME_ZERO};
 use super::driver::Row;
 use super::lock_row::{LockRow, LockRows};
-use super::merge::Grant;
+use super::merge::NewLease;
 use super::pool::Urgency;
 use super::statements::{Table, number, parse_name, unexpected_row};
 use crate::store::queue::rules::{self, Transaction, WaiterRecord};
@@ -139,7 +139,7 @@ impl Database {
             return Ok(None);
         };
         let grant =
-            Grant { name: request.name.clone(), attempt_id: request.attempt_id, row: columns };
+            NewLease { name: request.name.clone(), attempt_id: request.attempt_id, row: columns };
         let token = self.grant_if_unused(grant).await?;
         Ok(token.map(|fencing_token| AcquireResponse::Granted { fencing_token, granted_ttl }))
     }

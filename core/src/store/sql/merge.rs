@@ -21,12 +21,12 @@ const LIMIT_INSERT_WAIT: &str = "SET LOCAL lock_timeout = '20ms'";
 /// The requests that wait for the next merged statement of each kind.
 #[derive(Default)]
 pub(super) struct Merged {
-    acquires: Lanes<(), Grant, Option<u64>>,
+    acquires: Lanes<(), NewLease, Option<u64>>,
     releases: Lanes<(), (Name, AttemptId), Response<bool>>,
 }
 
 /// An exclusive lease, with the row that it would have if it were granted at time 0.
-pub(super) struct Grant {
+pub(super) struct NewLease {
     pub(super) name: Name,
     pub(super) attempt_id: AttemptId,
     pub(super) row: LockColumns,
@@ -34,7 +34,7 @@ pub(super) struct Grant {
 
 impl Database {
     /// Grants a lock if it is unused, in one round trip, and then returns the fencing token.
-    pub(super) async fn grant_if_unused(&self, grant: Grant) -> Result<Option<u64>> {
+    pub(super) async fn grant_if_unused(&self, grant: NewLease) -> Result<Option<u64>> {
         if self.should_merge(Urgency::Normal) {
             let db = self.clone();
             let run = move |grants| db.clone().grant_all(grants);
@@ -68,7 +68,7 @@ impl Database {
     }
 
     /// After a failure, each request is repeated by itself. Its attempt id makes that safe.
-    async fn grant_all(self, grants: Vec<Grant>) -> Result<Vec<Option<u64>>> {
+    async fn grant_all(self, grants: Vec<NewLease>) -> Result<Vec<Option<u64>>> {
         let response = self.requests.query(self.connector.sql.grant_all(&grants)).await;
         let tokens = response.map(|it| tokens_by_attempt(it.value)).unwrap_or_default();
         Ok(grants.iter().map(|grant| tokens.get(&grant.attempt_id).copied()).collect())
@@ -93,7 +93,7 @@ fn tokens_by_attempt(rows: Vec<Row>) -> HashMap<AttemptId, u64> {
 
 impl Statements {
     /// Like [`acquire_unused`](Self::acquire_unused). It returns each granted attempt with its token.
-    fn grant_all(&self, grants: &[Grant]) -> String {
+    fn grant_all(&self, grants: &[NewLease]) -> String {
         let (locks, now) = (&self.locks, self.statement_time);
         let names: Vec<_> = grants.iter().map(|grant| grant.name.clone()).collect();
         let listed: Vec<_> = names.iter().map(|name| self.name(name)).collect();
@@ -104,7 +104,7 @@ impl Statements {
              ORDER BY wanted ON CONFLICT DO NOTHING",
             listed.join(", ")
         );
-        let row = |(Grant { attempt_id, row, .. }, name): (&Grant, &String)| {
+        let row = |(NewLease { attempt_id, row, .. }, name): (&NewLease, &String)| {
             let (id, state) = (attempt_id.to_hex(), self.text(row.state.as_deref()));
             format!("({name}, '{id}', {state}, {})", row.expires_at)
         };
