@@ -35,11 +35,18 @@
       <!-- The version that Spring Boot 3 pins, regardless of what a library requests. -->
       <version>1.8.1</version>
     </dependency>
-    <!-- Encodes the messages to the native library. Spring Boot 3 pins this version too. -->
+    <!-- Encodes the messages to the native library. Json.kt explains the choice. -->
+    <dependency>
+      <groupId>com.grack</groupId>
+      <artifactId>nanojson</artifactId>
+      <version>1.10</version>
+    </dependency>
+    <!-- Only for applications that use Codec.json. Spring Boot 3 pins this version too. -->
     <dependency>
       <groupId>org.jetbrains.kotlinx</groupId>
       <artifactId>kotlinx-serialization-json-jvm</artifactId>
       <version>1.6.3</version>
+      <optional>true</optional>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>

@@ -15,7 +15,6 @@ const PROTOCOL_HEADER: &str = "package leasehold
 
 import java.time.Duration
 import java.time.Instant
-import kotlinx.serialization.json.*
 import leasehold.internal.Payload
 
 internal class Spec(val name: String, val json: String)
@@ -26,25 +25,19 @@ internal class Request<T>(
     val name: String,
     val json: String,
     val bytes: ByteArray? = null,
-    private val convert: ByteArray.(JsonElement) -> T,
+    private val convert: ByteArray.(Any?) -> T,
 ) {
-    fun decode(response: Payload): T = response.bytes.convert(Json.parseToJsonElement(response.json))
+    fun decode(response: Payload): T = response.bytes.convert(parseJson(response.json))
 }
 
-internal class Topic<T>(val name: String, val json: String, private val convert: ByteArray.(JsonElement) -> T) {
-    fun decode(event: Payload): T = event.bytes.convert(Json.parseToJsonElement(event.json))
+internal class Topic<T>(val name: String, val json: String, private val convert: ByteArray.(Any?) -> T) {
+    fun decode(event: Payload): T = event.bytes.convert(parseJson(event.json))
 }
 
-private fun rangeOf(bytes: ByteArray): JsonElement = JsonArray(listOf(JsonPrimitive(0), JsonPrimitive(bytes.size)))
+private fun rangeOf(bytes: ByteArray): List<Int> = listOf(0, bytes.size)
 
-private fun ByteArray.copyOfRange(range: JsonArray): ByteArray =
-    copyOfRange(range[0].jsonPrimitive.int, range[1].jsonPrimitive.int)
-
-private fun fields(vararg fields: Pair<String, JsonElement?>): JsonElement = buildJsonObject {
-    for ((name, value) in fields) if (value != null) put(name, value)
-}
-
-private operator fun JsonElement.get(name: String): JsonElement = jsonObject.getValue(name)
+private fun ByteArray.copyOfRange(range: List<*>): ByteArray =
+    copyOfRange((range[0] as Number).toInt(), (range[1] as Number).toInt())
 
 private fun toDuration(seconds: Double): Duration =
     Duration.ofSeconds(seconds.toLong(), Math.round(seconds % 1 * 1e9))
@@ -101,13 +94,13 @@ fn input(input: &Definition) -> String {
         let variants = join(&input.fields, ", ", |variant| variant.name.to_shouty_snake_case());
         return format!(
             "\n{comment}internal enum class {name} {{\n    {variants};\n\n    \
-             fun toJson(): JsonElement = JsonPrimitive(name.lowercase())\n}}\n"
+             fun toJson(): String = name.lowercase()\n}}\n"
         );
     }
     let fields = join(&input.fields, "", |field| {
         format!("{}    val {},\n", block_comment("    ", &field.doc), parameter(field))
     });
-    let to_json = format!("fun toJson(): JsonElement = {}", encode_fields(input));
+    let to_json = format!("fun toJson(): Map<String, Any> = {}", encode_fields(input));
     format!("\n{comment}internal data class {name}(\n{fields}) {{\n    {to_json}\n}}\n")
 }
 
@@ -119,7 +112,7 @@ fn message(Message { kind, input, output }: &Message) -> String {
     let bytes = input.bytes().map(|field| format!(", {}", field.name.to_lower_camel_case()));
     let bytes = bytes.unwrap_or_default();
     format!(
-        "{}    fun {}({}): {kind}{result} =\n        {kind}(\"{}\", {}.toString(){bytes}){convert}\n",
+        "{}    fun {}({}): {kind}{result} =\n        {kind}(\"{}\", writeJson({}){bytes}){convert}\n",
         block_comment("    ", &input.doc),
         input.name.to_lower_camel_case(),
         join(&input.fields, ", ", parameter),
@@ -137,47 +130,59 @@ fn encode_fields(input: &Definition) -> String {
     let fields = join(&input.fields, ", ", |Field { name, of, .. }| {
         format!("\"{name}\" to {}", encode(of, &name.to_lower_camel_case()))
     });
-    format!("fields({fields})")
+    format!("jsonObjectOf({fields})")
 }
 
 fn encode(of: &Type, value: &str) -> String {
     match of {
         Type::Bytes => format!("rangeOf({value})"),
         Type::Named(_) => format!("{value}.toJson()"),
-        Type::List(item) => format!("JsonArray({value}.map {{ {} }})", encode(item, "it")),
-        Type::Optional(of) => format!("{value}?.let {{ {} }}", encode(of, "it")),
-        _ => format!("JsonPrimitive({value})"),
+        Type::List(item) if needs_encoding(item) => {
+            format!("{value}.map {{ {} }}", encode(item, "it"))
+        }
+        Type::Optional(of) if needs_encoding(of) => {
+            format!("{value}?.let {{ {} }}", encode(of, "it"))
+        }
+        _ => value.to_owned(),
+    }
+}
+
+fn needs_encoding(of: &Type) -> bool {
+    match of {
+        Type::Bytes | Type::Named(_) => true,
+        Type::List(inner) | Type::Optional(inner) => needs_encoding(inner),
+        _ => false,
     }
 }
 
 fn decoder(record: &Definition) -> String {
     let name = &record.name;
     let fields = join(&record.fields, "", |Field { name, of, .. }| {
-        format!("    {},\n", decode(of, &format!("v[\"{name}\"]")))
+        format!("    {},\n", decode(of, &format!("v.field(\"{name}\")")))
     });
     let value = match record.is_enum {
-        true => format!("{name}.valueOf(v.jsonPrimitive.content.uppercase())"),
+        true => format!("{name}.valueOf((v as String).uppercase())"),
         false => format!("{name}(\n{fields})"),
     };
-    format!("\nprivate fun ByteArray.to{name}(v: JsonElement): {name} = {value}\n")
+    format!("\nprivate fun ByteArray.to{name}(v: Any?): {name} = {value}\n")
 }
 
 /// In the generated code, the receiver is the bytes of the payload.
 fn decode(of: &Type, value: &str) -> String {
     match of {
         Type::Unit => "Unit".into(),
-        Type::Bool => format!("{value}.jsonPrimitive.boolean"),
-        Type::Int32 => format!("{value}.jsonPrimitive.long.toInt()"),
-        Type::Int64 => format!("{value}.jsonPrimitive.long"),
-        Type::Float => format!("{value}.jsonPrimitive.double"),
-        Type::String => format!("{value}.jsonPrimitive.content"),
-        Type::Bytes => format!("copyOfRange({value}.jsonArray)"),
-        Type::Seconds => format!("toDuration({value}.jsonPrimitive.double)"),
-        Type::Timestamp => format!("Instant.EPOCH + toDuration({value}.jsonPrimitive.double)"),
+        Type::Bool => format!("{value} as Boolean"),
+        Type::Int32 => format!("({value} as Number).toInt()"),
+        Type::Int64 => format!("({value} as Number).toLong()"),
+        Type::Float => format!("({value} as Number).toDouble()"),
+        Type::String => format!("{value} as String"),
+        Type::Bytes => format!("copyOfRange({value} as List<*>)"),
+        Type::Seconds => format!("toDuration({})", decode(&Type::Float, value)),
+        Type::Timestamp => format!("Instant.EPOCH + {}", decode(&Type::Seconds, value)),
         Type::Failure => format!("fromFailure({value})"),
         Type::Named(name) => format!("to{name}({value})"),
-        Type::Optional(of) => format!("if ({value} is JsonNull) null else {}", decode(of, value)),
-        Type::List(item) => format!("{value}.jsonArray.map {{ {} }}", decode(item, "it")),
+        Type::Optional(of) => format!("if ({value} == null) null else {}", decode(of, value)),
+        Type::List(item) => format!("({value} as List<*>).map {{ {} }}", decode(item, "it")),
     }
 }
 

@@ -5,11 +5,6 @@ import kotlin.time.Duration
 import kotlin.time.Duration.Companion.days
 import kotlin.time.DurationUnit
 import kotlin.time.toKotlinDuration
-import kotlinx.serialization.json.Json
-import kotlinx.serialization.json.JsonArray
-import kotlinx.serialization.json.JsonElement
-import kotlinx.serialization.json.JsonObject
-import kotlinx.serialization.json.JsonPrimitive
 
 /** The core's limit. It stands for an explicit infinite wait, because an absent wait selects a manager's configuration. */
 internal val MAX_WAIT = 365.days
@@ -21,22 +16,6 @@ internal fun Duration.toWaitText(): String = (if (this == Duration.INFINITE) MAX
 internal fun java.time.Duration.toText(): String = toKotlinDuration().toText()
 
 internal fun java.time.Duration.toWaitText(): String = toKotlinDuration().toWaitText()
-
-/** Returns the message [json], or throws if one of its strings has no UTF-8 encoding. */
-internal fun requireUnicode(json: String): String {
-    if (json.indexOfLoneSurrogate() >= 0) {
-        requireUnicode("the message", Json.parseToJsonElement(json))
-    }
-    return json
-}
-
-private fun requireUnicode(field: String, json: JsonElement) {
-    when (json) {
-        is JsonObject -> json.entries.forEach { requireUnicode(it.key, it.value) }
-        is JsonArray -> json.forEach { requireUnicode(field, it) }
-        is JsonPrimitive -> requireUnicode(field, json.content)
-    }
-}
 
 /** Returns [value], or throws if it has no UTF-8 encoding. The error omits the value, which may contain credentials. */
 internal fun requireUnicode(field: String, value: String): String {

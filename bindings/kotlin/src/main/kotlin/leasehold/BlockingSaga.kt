@@ -45,10 +45,12 @@ public class BlockingSagaStep<I> private constructor(internal val step: SagaStep
         /** Creates a step whose [action] has no result. */
         @JvmStatic
         public fun <I> of(name: String, action: TaskCallback<SagaTask<I>>): BlockingSagaStep<I> =
-            of<I, String?>(name, Codec.json()) {
-                action.run(it)
-                null
-            }
+            BlockingSagaStep(
+                SagaStep(SagaStepSpec(name, false), { emptyList() }, null) {
+                    interruptibly { action.run(it) }
+                    "null".encodeToByteArray()
+                },
+            )
     }
 }
 

@@ -1,10 +1,16 @@
 package leasehold
 
-import kotlinx.serialization.KSerializer
-import kotlinx.serialization.json.Json
-import kotlinx.serialization.serializer
+import kotlin.reflect.KType
+import kotlin.reflect.typeOf
 
-/** Converts cached values, and the inputs and results of sagas. Use JSON to share them with other languages. */
+/**
+ * Converts cached values, and the inputs and results of sagas. Use JSON to share them with other languages.
+ *
+ *     Codec<User> users = new Codec<>() {
+ *         public byte[] encode(User user) throws Exception { return mapper.writeValueAsBytes(user); }
+ *         public User decode(byte[] bytes) throws Exception { return mapper.readValue(bytes, User.class); }
+ *     };
+ */
 public interface Codec<T> {
     /** Returns the bytes to store for [value]. */
     @Throws(Exception::class)
@@ -15,18 +21,33 @@ public interface Codec<T> {
     public fun decode(bytes: ByteArray): T
 
     public companion object {
-        /** Returns a codec for JSON in UTF-8. [T] is a basic type, a collection, a `JsonElement`, or `@Serializable`. */
-        public inline fun <reified T> json(format: Json = Json): Codec<T> = json(format.serializersModule.serializer<T>(), format)
+        /**
+         * Returns a codec for JSON in UTF-8. Add `kotlinx-serialization-json` to your dependencies.
+         *
+         * @param T a basic type, a collection, a `JsonElement`, or a `@Serializable` class.
+         * @throws UnsupportedException if kotlinx-serialization is not on the class path.
+         */
+        public inline fun <reified T> json(): Codec<T> = jsonCodec(typeOf<T>())
 
-        /** Returns a codec for JSON in UTF-8 that uses [serializer]. */
-        public fun <T> json(serializer: KSerializer<T>, format: Json = Json): Codec<T> = object : Codec<T> {
-            override fun encode(value: T) = encodeValue(format.encodeToString(serializer, value))
-
-            override fun decode(bytes: ByteArray) = format.decodeFromString(serializer, bytes.decodeToString())
-        }
-
-        /** Returns a codec that stores a string as a JSON string, for Java. */
+        /** Returns a codec that stores a string as a JSON string. It needs no JSON library. */
         @JvmStatic
-        public fun jsonString(): Codec<String> = json()
+        public fun jsonString(): Codec<String> = JsonStringCodec
     }
+}
+
+@PublishedApi
+internal fun <T> jsonCodec(type: KType): Codec<T> = try {
+    serializationCodec(type)
+} catch (error: NoClassDefFoundError) {
+    throw UnsupportedException(
+        "cannot store values as JSON: add org.jetbrains.kotlinx:kotlinx-serialization-json to your dependencies, or pass a Codec",
+        ErrorDetails(error),
+    )
+}
+
+private object JsonStringCodec : Codec<String> {
+    override fun encode(value: String) = writeJson(requireUnicode("value", value)).encodeToByteArray()
+
+    override fun decode(bytes: ByteArray) = parseJson(bytes.decodeToString()) as? String
+        ?: throw invalidInput("the stored value is not a JSON string: pass the Codec of its type")
 }

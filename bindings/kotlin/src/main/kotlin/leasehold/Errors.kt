@@ -1,13 +1,6 @@
 /** One exception class per error code. */
 package leasehold
 
-import kotlinx.serialization.json.Json
-import kotlinx.serialization.json.JsonElement
-import kotlinx.serialization.json.contentOrNull
-import kotlinx.serialization.json.jsonArray
-import kotlinx.serialization.json.jsonObject
-import kotlinx.serialization.json.jsonPrimitive
-
 internal class ErrorDetails(
     val cause: Throwable? = null,
     val reason: LostReason? = null,
@@ -117,16 +110,15 @@ internal val EXCEPTIONS_BY_CODE: Map<String, (String, ErrorDetails) -> LockExcep
 internal class NativeCause(message: String, cause: Throwable?) : Exception(message, cause, false, false)
 
 /** Creates the exception for a native failure. */
-internal fun fromFailure(failure: JsonElement): LockException {
-    fun string(name: String) = failure.jsonObject.getValue(name).jsonPrimitive.contentOrNull
-    fun strings(name: String) = failure.jsonObject.getValue(name).jsonArray.map { it.jsonPrimitive.content }
+internal fun fromFailure(failure: Any?): LockException {
+    fun string(name: String) = failure.field(name) as String?
+    fun strings(name: String) = (failure.field(name) as List<*>).map { it as String }
     val cause = strings("causes").foldRight(null as Throwable?) { message, next -> NativeCause(message, next) }
     val create = EXCEPTIONS_BY_CODE[string("code")] ?: ::InternalException
     return create(string("message").orEmpty(), ErrorDetails(cause, string("reason")?.let(::lostReasonOf), strings("cycle")))
 }
 
-internal fun parseFailure(json: String, lock: String?): LockException =
-    fromFailure(Json.parseToJsonElement(json)).forLock(lock)
+internal fun parseFailure(json: String, lock: String?): LockException = fromFailure(parseJson(json)).forLock(lock)
 
 internal fun LockException.forLock(name: String?): LockException = apply { lock = name }
 

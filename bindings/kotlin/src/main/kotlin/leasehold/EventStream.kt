@@ -10,7 +10,7 @@ import leasehold.internal.Operation
 /** A subscription to a topic. Each event goes to one consumer, and a cancelled consumer loses none. */
 internal class EventStream<T>(handle: Handle, private val topic: Topic<T>, private val lock: String? = null) :
     AutoCloseable {
-    private val subscription = mapFailure(lock) { handle.subscribe(topic.name, requireUnicode(topic.json)) }
+    private val subscription = mapFailure(lock) { handle.subscribe(topic.name, topic.json) }
 
     /** Starts waiting for an event, without taking it. */
     fun ready(): Operation = subscription.ready()

@@ -21,10 +21,9 @@ internal inline fun <T> mapFailure(lock: String? = null, call: () -> T): T = try
     throw parseFailure(failure.json, lock)
 }
 
-internal fun payloadOf(json: String, bytes: ByteArray?) = Payload(requireUnicode(json), bytes ?: ByteArray(0))
+internal fun payloadOf(json: String, bytes: ByteArray?) = Payload(json, bytes ?: ByteArray(0))
 
-internal fun Handle.open(spec: Spec, lock: String? = null): Handle =
-    mapFailure(lock) { open(spec.name, requireUnicode(spec.json)) }
+internal fun Handle.open(spec: Spec, lock: String? = null): Handle = mapFailure(lock) { open(spec.name, spec.json) }
 
 /** Sends a request, and suspends until its response arrives. */
 internal suspend fun <T> Handle.call(request: Request<T>, lock: String? = null): T =

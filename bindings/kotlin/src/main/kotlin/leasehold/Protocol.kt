@@ -3,7 +3,6 @@ package leasehold
 
 import java.time.Duration
 import java.time.Instant
-import kotlinx.serialization.json.*
 import leasehold.internal.Payload
 
 internal class Spec(val name: String, val json: String)
@@ -14,25 +13,19 @@ internal class Request<T>(
     val name: String,
     val json: String,
     val bytes: ByteArray? = null,
-    private val convert: ByteArray.(JsonElement) -> T,
+    private val convert: ByteArray.(Any?) -> T,
 ) {
-    fun decode(response: Payload): T = response.bytes.convert(Json.parseToJsonElement(response.json))
+    fun decode(response: Payload): T = response.bytes.convert(parseJson(response.json))
 }
 
-internal class Topic<T>(val name: String, val json: String, private val convert: ByteArray.(JsonElement) -> T) {
-    fun decode(event: Payload): T = event.bytes.convert(Json.parseToJsonElement(event.json))
+internal class Topic<T>(val name: String, val json: String, private val convert: ByteArray.(Any?) -> T) {
+    fun decode(event: Payload): T = event.bytes.convert(parseJson(event.json))
 }
 
-private fun rangeOf(bytes: ByteArray): JsonElement = JsonArray(listOf(JsonPrimitive(0), JsonPrimitive(bytes.size)))
+private fun rangeOf(bytes: ByteArray): List<Int> = listOf(0, bytes.size)
 
-private fun ByteArray.copyOfRange(range: JsonArray): ByteArray =
-    copyOfRange(range[0].jsonPrimitive.int, range[1].jsonPrimitive.int)
-
-private fun fields(vararg fields: Pair<String, JsonElement?>): JsonElement = buildJsonObject {
-    for ((name, value) in fields) if (value != null) put(name, value)
-}
-
-private operator fun JsonElement.get(name: String): JsonElement = jsonObject.getValue(name)
+private fun ByteArray.copyOfRange(range: List<*>): ByteArray =
+    copyOfRange((range[0] as Number).toInt(), (range[1] as Number).toInt())
 
 private fun toDuration(seconds: Double): Duration =
     Duration.ofSeconds(seconds.toLong(), Math.round(seconds % 1 * 1e9))
@@ -49,14 +42,14 @@ internal data class ClientSpec(
     val metrics: MetricsSpec? = null,
     val retry: RetrySpec? = null,
 ) {
-    fun toJson(): JsonElement = fields("language" to JsonPrimitive(language), "audit_events" to auditEvents?.let { JsonPrimitive(it) }, "audit_file" to auditFile?.let { JsonPrimitive(it) }, "deadlock_search_depth" to deadlockSearchDepth?.let { JsonPrimitive(it) }, "metrics" to metrics?.let { it.toJson() }, "retry" to retry?.let { it.toJson() })
+    fun toJson(): Map<String, Any> = jsonObjectOf("language" to language, "audit_events" to auditEvents, "audit_file" to auditFile, "deadlock_search_depth" to deadlockSearchDepth, "metrics" to metrics?.let { it.toJson() }, "retry" to retry?.let { it.toJson() })
 }
 
 /** The form of a configuration. */
 internal enum class ConfigFormat {
     TOML, FILE, JSON;
 
-    fun toJson(): JsonElement = JsonPrimitive(name.lowercase())
+    fun toJson(): String = name.lowercase()
 }
 
 /** A label for every series. */
@@ -64,7 +57,7 @@ internal data class LabelSpec(
     val name: String,
     val value: String,
 ) {
-    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "value" to JsonPrimitive(value))
+    fun toJson(): Map<String, Any> = jsonObjectOf("name" to name, "value" to value)
 }
 
 /** A lock within a message. */
@@ -74,14 +67,14 @@ internal data class LockSpec(
     /** The owner's id, in hexadecimal. */
     val owner: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "options" to options.toJson(), "owner" to owner?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("name" to name, "options" to options.toJson(), "owner" to owner)
 }
 
 /** The type of a managed lock. */
 internal enum class LockType {
     EXCLUSIVE, RWLOCK, SEMAPHORE;
 
-    fun toJson(): JsonElement = JsonPrimitive(name.lowercase())
+    fun toJson(): String = name.lowercase()
 }
 
 /** The options of metrics. A field that is absent has its default. */
@@ -91,7 +84,7 @@ internal data class MetricsSpec(
     val labels: List<LabelSpec>? = null,
     val reportInterval: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("enabled" to enabled?.let { JsonPrimitive(it) }, "groups" to groups?.let { JsonArray(it.map { JsonPrimitive(it) }) }, "labels" to labels?.let { JsonArray(it.map { it.toJson() }) }, "report_interval" to reportInterval?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("enabled" to enabled, "groups" to groups, "labels" to labels?.let { it.map { it.toJson() } }, "report_interval" to reportInterval)
 }
 
 /** A lock's mode and options. An option that is absent comes from the client or the manager. */
@@ -114,7 +107,7 @@ internal data class OptionsSpec(
     val ttl: String? = null,
     val wait: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("capacity" to capacity?.let { JsonPrimitive(it) }, "deadlock_priority" to deadlockPriority?.let { JsonPrimitive(it) }, "fair" to fair?.let { JsonPrimitive(it) }, "max_hold" to maxHold?.let { JsonPrimitive(it) }, "max_queue" to maxQueue?.let { JsonPrimitive(it) }, "min_hold" to minHold?.let { JsonPrimitive(it) }, "note" to note?.let { JsonPrimitive(it) }, "on_unavailable" to onUnavailable?.let { JsonPrimitive(it) }, "permits" to permits?.let { JsonPrimitive(it) }, "priority" to priority?.let { JsonPrimitive(it) }, "renew" to renew?.let { JsonPrimitive(it) }, "shared" to shared?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("capacity" to capacity, "deadlock_priority" to deadlockPriority, "fair" to fair, "max_hold" to maxHold, "max_queue" to maxQueue, "min_hold" to minHold, "note" to note, "on_unavailable" to onUnavailable, "permits" to permits, "priority" to priority, "renew" to renew, "shared" to shared, "ttl" to ttl, "wait" to wait)
 }
 
 /** The lock and the options of a release request. */
@@ -124,7 +117,7 @@ internal data class ReleaseRequestSpec(
     val gracePeriod: String,
     val fencingToken: Long? = null,
 ) {
-    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "reason" to JsonPrimitive(reason), "grace_period" to JsonPrimitive(gracePeriod), "fencing_token" to fencingToken?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("name" to name, "reason" to reason, "grace_period" to gracePeriod, "fencing_token" to fencingToken)
 }
 
 /** A retry policy. A field that is absent has its default. */
@@ -134,7 +127,7 @@ internal data class RetrySpec(
     val maxDelay: String? = null,
     val probeInterval: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("breaker_threshold" to breakerThreshold?.let { JsonPrimitive(it) }, "initial_delay" to initialDelay?.let { JsonPrimitive(it) }, "max_delay" to maxDelay?.let { JsonPrimitive(it) }, "probe_interval" to probeInterval?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("breaker_threshold" to breakerThreshold, "initial_delay" to initialDelay, "max_delay" to maxDelay, "probe_interval" to probeInterval)
 }
 
 /**
@@ -146,7 +139,7 @@ internal data class SagaRetrySpec(
     val maxAttempts: Int? = null,
     val maxDelay: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("initial_delay" to initialDelay?.let { JsonPrimitive(it) }, "max_attempts" to maxAttempts?.let { JsonPrimitive(it) }, "max_delay" to maxDelay?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("initial_delay" to initialDelay, "max_attempts" to maxAttempts, "max_delay" to maxDelay)
 }
 
 /** The locks that one step requires. */
@@ -154,7 +147,7 @@ internal data class SagaStepLocks(
     val step: String,
     val names: List<String>,
 ) {
-    fun toJson(): JsonElement = fields("step" to JsonPrimitive(step), "names" to JsonArray(names.map { JsonPrimitive(it) }))
+    fun toJson(): Map<String, Any> = jsonObjectOf("step" to step, "names" to names)
 }
 
 /** One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input. */
@@ -171,7 +164,7 @@ internal data class SagaStepSpec(
     /** The time limit of one attempt. Default 60 s. */
     val timeout: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "has_compensation" to JsonPrimitive(hasCompensation), "compensation_retry" to compensationRetry?.let { it.toJson() }, "lock_wait" to lockWait?.let { JsonPrimitive(it) }, "release_early" to releaseEarly?.let { JsonPrimitive(it) }, "retry" to retry?.let { it.toJson() }, "timeout" to timeout?.let { JsonPrimitive(it) })
+    fun toJson(): Map<String, Any> = jsonObjectOf("name" to name, "has_compensation" to hasCompensation, "compensation_retry" to compensationRetry?.let { it.toJson() }, "lock_wait" to lockWait, "release_early" to releaseEarly, "retry" to retry?.let { it.toJson() }, "timeout" to timeout)
 }
 
 /** One entry of the metadata to publish. Of entries with the same key, the last one counts. */
@@ -179,479 +172,479 @@ internal data class ServiceMetadataInput(
     val key: String,
     val value: String,
 ) {
-    fun toJson(): JsonElement = fields("key" to JsonPrimitive(key), "value" to JsonPrimitive(value))
+    fun toJson(): Map<String, Any> = jsonObjectOf("key" to key, "value" to value)
 }
 
 /** Encodes the messages to the native library. */
 internal object Protocol {
     /** Creates an empty history. */
     fun openAdaptiveTtl(): Spec =
-        Spec("OpenAdaptiveTtl", fields().toString())
+        Spec("OpenAdaptiveTtl", writeJson(jsonObjectOf()))
 
     /** Returns a history's estimate. */
     fun estimate(): Request<TtlEstimate> =
-        Request("Estimate", fields().toString()) { v -> toTtlEstimate(v) }
+        Request("Estimate", writeJson(jsonObjectOf())) { v -> toTtlEstimate(v) }
 
     /** Adds a hold time, a wait time, or both, to a history. */
     fun recordSample(hold: String? = null, wait: String? = null): Request<Unit> =
-        Request("RecordSample", fields("hold" to hold?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
+        Request("RecordSample", writeJson(jsonObjectOf("hold" to hold, "wait" to wait))) {}
 
     /**
      * Acquires a lock with the estimated ttl and wait, and records the times. The handle joins a history
      * with a client or a managed lock.
      */
     fun acquireAdaptive(lock: LockSpec): Acquisition =
-        Acquisition("AcquireAdaptive", fields("lock" to lock.toJson()).toString())
+        Acquisition("AcquireAdaptive", writeJson(jsonObjectOf("lock" to lock.toJson())))
 
     /** Recommends a store and its settings. It needs no client, and does no I/O. */
     fun advise(compliance: List<String>, concurrency: Int? = null, consistency: String? = null, cost: String? = null, criticality: String? = null, failureTolerance: String? = null, geography: String? = null, holders: Int? = null, latency: String? = null, readMostly: Boolean? = null): Request<Advice> =
-        Request("Advise", fields("compliance" to JsonArray(compliance.map { JsonPrimitive(it) }), "concurrency" to concurrency?.let { JsonPrimitive(it) }, "consistency" to consistency?.let { JsonPrimitive(it) }, "cost" to cost?.let { JsonPrimitive(it) }, "criticality" to criticality?.let { JsonPrimitive(it) }, "failure_tolerance" to failureTolerance?.let { JsonPrimitive(it) }, "geography" to geography?.let { JsonPrimitive(it) }, "holders" to holders?.let { JsonPrimitive(it) }, "latency" to latency?.let { JsonPrimitive(it) }, "read_mostly" to readMostly?.let { JsonPrimitive(it) }).toString()) { v -> toAdvice(v) }
+        Request("Advise", writeJson(jsonObjectOf("compliance" to compliance, "concurrency" to concurrency, "consistency" to consistency, "cost" to cost, "criticality" to criticality, "failure_tolerance" to failureTolerance, "geography" to geography, "holders" to holders, "latency" to latency, "read_mostly" to readMostly))) { v -> toAdvice(v) }
 
     /**
      * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
      * events are buffered, `ready` finishes immediately.
      */
     fun auditEvents(): Topic<AuditEvent> =
-        Topic("AuditEvents", fields().toString()) { v -> toAuditEvent(v) }
+        Topic("AuditEvents", writeJson(jsonObjectOf())) { v -> toAuditEvent(v) }
 
     /** Opens a cache on a client. Keep the handle, because it owns the local tier. */
     fun cacheOpen(name: String, ttl: String, absentTtl: String? = null, failOpen: Boolean? = null, leaseTtl: String? = null, loadTimeout: String? = null, localCapacity: Int? = null, localTtl: String? = null, staleWhileRevalidate: String? = null, wait: String? = null): Spec =
-        Spec("CacheOpen", fields("name" to JsonPrimitive(name), "ttl" to JsonPrimitive(ttl), "absent_ttl" to absentTtl?.let { JsonPrimitive(it) }, "fail_open" to failOpen?.let { JsonPrimitive(it) }, "lease_ttl" to leaseTtl?.let { JsonPrimitive(it) }, "load_timeout" to loadTimeout?.let { JsonPrimitive(it) }, "local_capacity" to localCapacity?.let { JsonPrimitive(it) }, "local_ttl" to localTtl?.let { JsonPrimitive(it) }, "stale_while_revalidate" to staleWhileRevalidate?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+        Spec("CacheOpen", writeJson(jsonObjectOf("name" to name, "ttl" to ttl, "absent_ttl" to absentTtl, "fail_open" to failOpen, "lease_ttl" to leaseTtl, "load_timeout" to loadTimeout, "local_capacity" to localCapacity, "local_ttl" to localTtl, "stale_while_revalidate" to staleWhileRevalidate, "wait" to wait)))
 
     /** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
     fun cacheGet(key: String): Request<CacheEntry?> =
-        Request("CacheGet", fields("key" to JsonPrimitive(key)).toString()) { v -> if (v is JsonNull) null else toCacheEntry(v) }
+        Request("CacheGet", writeJson(jsonObjectOf("key" to key))) { v -> if (v == null) null else toCacheEntry(v) }
 
     /** Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it. */
     fun cacheSet(key: String, value: ByteArray? = null): Request<Unit> =
-        Request("CacheSet", fields("key" to JsonPrimitive(key), "value" to value?.let { rangeOf(it) }).toString(), value) {}
+        Request("CacheSet", writeJson(jsonObjectOf("key" to key, "value" to value?.let { rangeOf(it) })), value) {}
 
     /** Removes a key's value. The result of a load in progress is not cached. */
     fun cacheInvalidate(key: String): Request<Unit> =
-        Request("CacheInvalidate", fields("key" to JsonPrimitive(key)).toString()) {}
+        Request("CacheInvalidate", writeJson(jsonObjectOf("key" to key))) {}
 
     /** Opens one call's miss on a cache. */
     fun cacheOpenMiss(key: String): Spec =
-        Spec("CacheOpenMiss", fields("key" to JsonPrimitive(key)).toString())
+        Spec("CacheOpenMiss", writeJson(jsonObjectOf("key" to key)))
 
     /**
      * Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
      * value, which `CacheLoaded` then returns.
      */
     fun cacheBeginLoad(): Acquisition =
-        Acquisition("CacheBeginLoad", fields().toString())
+        Acquisition("CacheBeginLoad", writeJson(jsonObjectOf()))
 
     /** Returns the value of a miss for which `CacheBeginLoad` has returned no lease. */
     fun cacheLoaded(): Request<CacheEntry> =
-        Request("CacheLoaded", fields().toString()) { v -> toCacheEntry(v) }
+        Request("CacheLoaded", writeJson(jsonObjectOf())) { v -> toCacheEntry(v) }
 
     /**
      * Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
      * report store errors, and contacts the store at most once per second for each key.
      */
     fun cacheBeginRefresh(key: String): Acquisition =
-        Acquisition("CacheBeginRefresh", fields("key" to JsonPrimitive(key)).toString())
+        Acquisition("CacheBeginRefresh", writeJson(jsonObjectOf("key" to key)))
 
     /**
      * Waits for the right to update a key's source, and removes the cached value. It always returns a
      * lease. Release the lease even if it was lost, because that invalidates the key if necessary.
      */
     fun cacheBeginWrite(key: String): Acquisition =
-        Acquisition("CacheBeginWrite", fields("key" to JsonPrimitive(key)).toString())
+        Acquisition("CacheBeginWrite", writeJson(jsonObjectOf("key" to key)))
 
     /**
      * Caches the value that was produced under a lease, or its absence. Returns false if the key was
      * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
      */
     fun cacheStore(value: ByteArray? = null): Request<Boolean> =
-        Request("CacheStore", fields("value" to value?.let { rangeOf(it) }).toString(), value) { v -> v.jsonPrimitive.boolean }
+        Request("CacheStore", writeJson(jsonObjectOf("value" to value?.let { rangeOf(it) })), value) { v -> v as Boolean }
 
     /**
      * Reports that no value was produced under a lease. The client's callers that wait for the load fail
      * too, and the error of a refresh is logged.
      */
     fun cacheFail(error: String): Request<Unit> =
-        Request("CacheFail", fields("error" to JsonPrimitive(error)).toString()) {}
+        Request("CacheFail", writeJson(jsonObjectOf("error" to error))) {}
 
     /**
      * Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
      * needs no closing.
      */
     fun openBatcher(flushInterval: String? = null, size: Int? = null): Spec =
-        Spec("OpenBatcher", fields("flush_interval" to flushInterval?.let { JsonPrimitive(it) }, "size" to size?.let { JsonPrimitive(it) }).toString())
+        Spec("OpenBatcher", writeJson(jsonObjectOf("flush_interval" to flushInterval, "size" to size)))
 
     /** Creates a client. */
     fun connect(url: String, client: ClientSpec): Spec =
-        Spec("Connect", fields("url" to JsonPrimitive(url), "client" to client.toJson()).toString())
+        Spec("Connect", writeJson(jsonObjectOf("url" to url, "client" to client.toJson())))
 
     /** Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file. */
     fun defaultUrl(ignoreEnvironment: Boolean): Request<String> =
-        Request("DefaultUrl", fields("ignore_environment" to JsonPrimitive(ignoreEnvironment)).toString()) { v -> v.jsonPrimitive.content }
+        Request("DefaultUrl", writeJson(jsonObjectOf("ignore_environment" to ignoreEnvironment))) { v -> v as String }
 
     /** Returns a client's URL without credentials. A client of a test store has none. */
     fun clientUrl(): Request<String?> =
-        Request("ClientUrl", fields().toString()) { v -> if (v is JsonNull) null else v.jsonPrimitive.content }
+        Request("ClientUrl", writeJson(jsonObjectOf())) { v -> if (v == null) null else v as String }
 
     /** Returns the id of a new owner, as 32 hexadecimal digits. */
     fun newOwner(): Request<String> =
-        Request("NewOwner", fields().toString()) { v -> v.jsonPrimitive.content }
+        Request("NewOwner", writeJson(jsonObjectOf())) { v -> v as String }
 
     /** Checks that a client's store responds. */
     fun ping(): Request<Unit> =
-        Request("Ping", fields().toString()) {}
+        Request("Ping", writeJson(jsonObjectOf())) {}
 
     /**
      * Closes a client or a manager, and returns whether its leases were released in time. It does not
      * wait for the leases of the handle, which are the caller's own.
      */
     fun close(timeout: String): Request<Boolean> =
-        Request("Close", fields("timeout" to JsonPrimitive(timeout)).toString()) { v -> v.jsonPrimitive.boolean }
+        Request("Close", writeJson(jsonObjectOf("timeout" to timeout))) { v -> v as Boolean }
 
     /** Returns a client's deadlock counters. */
     fun getDeadlockStats(): Request<DeadlockStats> =
-        Request("GetDeadlockStats", fields().toString()) { v -> toDeadlockStats(v) }
+        Request("GetDeadlockStats", writeJson(jsonObjectOf())) { v -> toDeadlockStats(v) }
 
     /** Returns every error code, for the test that each has an exception. */
     fun errorCodes(): Request<List<String>> =
-        Request("ErrorCodes", fields().toString()) { v -> v.jsonArray.map { it.jsonPrimitive.content } }
+        Request("ErrorCodes", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { it as String } }
 
     /** Opens a latch on a client. Keep the handle to count down more than once. */
     fun openLatch(name: String, count: Long, retention: String? = null): Spec =
-        Spec("OpenLatch", fields("name" to JsonPrimitive(name), "count" to JsonPrimitive(count), "retention" to retention?.let { JsonPrimitive(it) }).toString())
+        Spec("OpenLatch", writeJson(jsonObjectOf("name" to name, "count" to count, "retention" to retention)))
 
     /** Counts a latch down, and returns the remaining count. */
     fun countDown(count: Long): Request<Long> =
-        Request("CountDown", fields("count" to JsonPrimitive(count)).toString()) { v -> v.jsonPrimitive.long }
+        Request("CountDown", writeJson(jsonObjectOf("count" to count))) { v -> (v as Number).toLong() }
 
     /** Returns a latch's remaining count. */
     fun latchCount(): Request<Long> =
-        Request("LatchCount", fields().toString()) { v -> v.jsonPrimitive.long }
+        Request("LatchCount", writeJson(jsonObjectOf())) { v -> (v as Number).toLong() }
 
     /** Waits until a latch is open. */
     fun awaitLatch(wait: String? = null): Request<Unit> =
-        Request("AwaitLatch", fields("wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
+        Request("AwaitLatch", writeJson(jsonObjectOf("wait" to wait))) {}
 
     /** Creates a channel. The client that is opened from it gets its credentials through the channel. */
     fun openCredentialsChannel(): Spec =
-        Spec("OpenCredentialsChannel", fields().toString())
+        Spec("OpenCredentialsChannel", writeJson(jsonObjectOf()))
 
     /** The requests of a channel, until its client is closed or dropped. */
     fun credentialsRequests(): Topic<CredentialsRequest> =
-        Topic("CredentialsRequests", fields().toString()) { v -> toCredentialsRequest(v) }
+        Topic("CredentialsRequests", writeJson(jsonObjectOf())) { v -> toCredentialsRequest(v) }
 
     /** Responds to a request with the provider's result. */
     fun provideCredentials(id: Long, password: String, username: String? = null): Request<Unit> =
-        Request("ProvideCredentials", fields("id" to JsonPrimitive(id), "password" to JsonPrimitive(password), "username" to username?.let { JsonPrimitive(it) }).toString()) {}
+        Request("ProvideCredentials", writeJson(jsonObjectOf("id" to id, "password" to password, "username" to username))) {}
 
     /** Responds to a request with the type of the provider's exception, whose message may contain a secret. */
     fun failCredentials(id: Long, errorType: String): Request<Unit> =
-        Request("FailCredentials", fields("id" to JsonPrimitive(id), "error_type" to JsonPrimitive(errorType)).toString()) {}
+        Request("FailCredentials", writeJson(jsonObjectOf("id" to id, "error_type" to errorType))) {}
 
     /** Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note. */
     fun enterBarrier(lock: LockSpec, parties: Int): Acquisition =
-        Acquisition("EnterBarrier", fields("lock" to lock.toJson(), "parties" to JsonPrimitive(parties)).toString())
+        Acquisition("EnterBarrier", writeJson(jsonObjectOf("lock" to lock.toJson(), "parties" to parties)))
 
     /** Leaves a barrier, and waits until all members have. If it is cancelled, release the lease. */
     fun leaveBarrier(wait: String? = null): Request<Unit> =
-        Request("LeaveBarrier", fields("wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
+        Request("LeaveBarrier", writeJson(jsonObjectOf("wait" to wait))) {}
 
     /** Becomes the leader of the election with the lock's name. */
     fun campaign(lock: LockSpec, value: ByteArray, tryOnly: Boolean? = null): Acquisition =
-        Acquisition("Campaign", fields("lock" to lock.toJson(), "value" to rangeOf(value), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString(), value)
+        Acquisition("Campaign", writeJson(jsonObjectOf("lock" to lock.toJson(), "value" to rangeOf(value), "try_only" to tryOnly)), value)
 
     /** Publishes a new value under a leadership lease. */
     fun proclaim(value: ByteArray): Request<Unit> =
-        Request("Proclaim", fields("value" to rangeOf(value)).toString(), value) {}
+        Request("Proclaim", writeJson(jsonObjectOf("value" to rangeOf(value))), value) {}
 
     /** Returns an election's leader, if it has one. */
     fun getLeader(name: String): Request<Leader?> =
-        Request("GetLeader", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLeader(v) }
+        Request("GetLeader", writeJson(jsonObjectOf("name" to name))) { v -> if (v == null) null else toLeader(v) }
 
     /** An election's current leader, and then each change. It never ends. */
     fun leaderChanges(name: String): Topic<Leader?> =
-        Topic("LeaderChanges", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLeader(v) }
+        Topic("LeaderChanges", writeJson(jsonObjectOf("name" to name))) { v -> if (v == null) null else toLeader(v) }
 
     /** The events of a client or a manager from now on, until it is closed. */
     fun lockEvents(): Topic<LockEvent> =
-        Topic("LockEvents", fields().toString()) { v -> toLockEvent(v) }
+        Topic("LockEvents", writeJson(jsonObjectOf())) { v -> toLockEvent(v) }
 
     /** Returns the statements for a table. */
     fun fencingTableSql(dialect: String, name: String, paramStyle: String): Request<TableSql> =
-        Request("FencingTableSql", fields("dialect" to JsonPrimitive(dialect), "name" to JsonPrimitive(name), "param_style" to JsonPrimitive(paramStyle)).toString()) { v -> toTableSql(v) }
+        Request("FencingTableSql", writeJson(jsonObjectOf("dialect" to dialect, "name" to name, "param_style" to paramStyle))) { v -> toTableSql(v) }
 
     /** Returns the fragments for a column. `placeholder` stands for the token. */
     fun fencingColumnSql(dialect: String, name: String, placeholder: String): Request<ColumnSql> =
-        Request("FencingColumnSql", fields("dialect" to JsonPrimitive(dialect), "name" to JsonPrimitive(name), "placeholder" to JsonPrimitive(placeholder)).toString()) { v -> toColumnSql(v) }
+        Request("FencingColumnSql", writeJson(jsonObjectOf("dialect" to dialect, "name" to name, "placeholder" to placeholder))) { v -> toColumnSql(v) }
 
     /** Returns the value of the HTTP header. */
     fun formatHeader(lock: String, fencingToken: Long): Request<String> =
-        Request("FormatHeader", fields("lock" to JsonPrimitive(lock), "fencing_token" to JsonPrimitive(fencingToken)).toString()) { v -> v.jsonPrimitive.content }
+        Request("FormatHeader", writeJson(jsonObjectOf("lock" to lock, "fencing_token" to fencingToken))) { v -> v as String }
 
     /** Parses the value of the HTTP header. */
     fun parseHeader(value: String): Request<FencingHeader> =
-        Request("ParseHeader", fields("value" to JsonPrimitive(value)).toString()) { v -> toFencingHeader(v) }
+        Request("ParseHeader", writeJson(jsonObjectOf("value" to value))) { v -> toFencingHeader(v) }
 
     /** Returns the constants. */
     fun getFencingConstants(): Request<FencingConstants> =
-        Request("GetFencingConstants", fields().toString()) { v -> toFencingConstants(v) }
+        Request("GetFencingConstants", writeJson(jsonObjectOf())) { v -> toFencingConstants(v) }
 
     /** Creates an in-process record of the highest token of each resource. */
     fun openValidator(): Spec =
-        Spec("OpenValidator", fields().toString())
+        Spec("OpenValidator", writeJson(jsonObjectOf()))
 
     /** Fails if a validator has seen a higher token for the resource. */
     fun validateToken(resource: String, fencingToken: Long): Request<Unit> =
-        Request("ValidateToken", fields("resource" to JsonPrimitive(resource), "fencing_token" to JsonPrimitive(fencingToken)).toString()) {}
+        Request("ValidateToken", writeJson(jsonObjectOf("resource" to resource, "fencing_token" to fencingToken))) {}
 
     /** Removes a resource from a validator. */
     fun removeResource(resource: String): Request<Unit> =
-        Request("RemoveResource", fields("resource" to JsonPrimitive(resource)).toString()) {}
+        Request("RemoveResource", writeJson(jsonObjectOf("resource" to resource))) {}
 
     /** Returns a snapshot of a lock, through a client or a manager. */
     fun inspect(name: String): Request<LockInfo> =
-        Request("Inspect", fields("name" to JsonPrimitive(name)).toString()) { v -> toLockInfo(v) }
+        Request("Inspect", writeJson(jsonObjectOf("name" to name))) { v -> toLockInfo(v) }
 
     /** Returns a page of a client's locks that are held or waited for. */
     fun listLocks(prefix: String, limit: Int, after: String? = null): Request<List<LockInfo>> =
-        Request("ListLocks", fields("prefix" to JsonPrimitive(prefix), "limit" to JsonPrimitive(limit), "after" to after?.let { JsonPrimitive(it) }).toString()) { v -> v.jsonArray.map { toLockInfo(it) } }
+        Request("ListLocks", writeJson(jsonObjectOf("prefix" to prefix, "limit" to limit, "after" to after))) { v -> (v as List<*>).map { toLockInfo(it) } }
 
     /**
      * Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
      * token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
      */
     fun forceRelease(name: String, reason: String, foreign: Boolean, fencingToken: Long? = null): Request<Long?> =
-        Request("ForceRelease", fields("name" to JsonPrimitive(name), "reason" to JsonPrimitive(reason), "foreign" to JsonPrimitive(foreign), "fencing_token" to fencingToken?.let { JsonPrimitive(it) }).toString()) { v -> if (v is JsonNull) null else v.jsonPrimitive.long }
+        Request("ForceRelease", writeJson(jsonObjectOf("name" to name, "reason" to reason, "foreign" to foreign, "fencing_token" to fencingToken))) { v -> if (v == null) null else (v as Number).toLong() }
 
     /** Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`. */
     fun openJob(name: String, cron: String? = null, every: String? = null, grace: String? = null, maxRunTime: String? = null, missed: String? = null, timezone: String? = null, ttl: String? = null): Spec =
-        Spec("OpenJob", fields("name" to JsonPrimitive(name), "cron" to cron?.let { JsonPrimitive(it) }, "every" to every?.let { JsonPrimitive(it) }, "grace" to grace?.let { JsonPrimitive(it) }, "max_run_time" to maxRunTime?.let { JsonPrimitive(it) }, "missed" to missed?.let { JsonPrimitive(it) }, "timezone" to timezone?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }).toString())
+        Spec("OpenJob", writeJson(jsonObjectOf("name" to name, "cron" to cron, "every" to every, "grace" to grace, "max_run_time" to maxRunTime, "missed" to missed, "timezone" to timezone, "ttl" to ttl)))
 
     /**
      * Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
      * once the client is closed. An error is permanent.
      */
     fun jobNextTick(): Acquisition =
-        Acquisition("JobNextTick", fields().toString())
+        Acquisition("JobNextTick", writeJson(jsonObjectOf()))
 
     /** Claims a job's most recent tick. Returns no lease if it has been claimed or a run is in progress. */
     fun jobTryTick(): Acquisition =
-        Acquisition("JobTryTick", fields().toString())
+        Acquisition("JobTryTick", writeJson(jsonObjectOf()))
 
     /** Returns the scheduled time of a tick, through its lease. It does not contact the store. */
     fun jobDescribeTick(): Request<Instant> =
-        Request("JobDescribeTick", fields().toString()) { v -> Instant.EPOCH + toDuration(v.jsonPrimitive.double) }
+        Request("JobDescribeTick", writeJson(jsonObjectOf())) { v -> Instant.EPOCH + toDuration((v as Number).toDouble()) }
 
     /**
      * Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
      * lease does not make it fail. A tick that is released without a report is abandoned.
      */
     fun jobReport(error: String? = null): Request<Unit> =
-        Request("JobReport", fields("error" to error?.let { JsonPrimitive(it) }).toString()) {}
+        Request("JobReport", writeJson(jsonObjectOf("error" to error))) {}
 
     /** Returns the most recent run of a job, if it has run, through a client or a job. */
     fun jobLastRun(name: String): Request<JobRun?> =
-        Request("JobLastRun", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toJobRun(v) }
+        Request("JobLastRun", writeJson(jsonObjectOf("name" to name))) { v -> if (v == null) null else toJobRun(v) }
 
     /** Describes a single lease. */
     fun describeLease(): Request<LeaseDetails> =
-        Request("DescribeLease", fields().toString()) { v -> toLeaseDetails(v) }
+        Request("DescribeLease", writeJson(jsonObjectOf())) { v -> toLeaseDetails(v) }
 
     /** Fails unless the leases are held and have at least `min_remaining` left. */
     fun check(minRemaining: String): Request<Unit> =
-        Request("Check", fields("min_remaining" to JsonPrimitive(minRemaining)).toString()) {}
+        Request("Check", writeJson(jsonObjectOf("min_remaining" to minRemaining))) {}
 
     /** Returns the error that reports the loss of a lease, if one was lost. */
     fun lostError(): Request<LockException?> =
-        Request("LostError", fields().toString()) { v -> if (v is JsonNull) null else fromFailure(v) }
+        Request("LostError", writeJson(jsonObjectOf())) { v -> if (v == null) null else fromFailure(v) }
 
     /** Renews the leases now for `ttl`, which later renewals also use. */
     fun extend(ttl: String): Request<Unit> =
-        Request("Extend", fields("ttl" to JsonPrimitive(ttl)).toString()) {}
+        Request("Extend", writeJson(jsonObjectOf("ttl" to ttl))) {}
 
     /** Restarts the `max_hold` timer. */
     fun touch(): Request<Unit> =
-        Request("Touch", fields().toString()) {}
+        Request("Touch", writeJson(jsonObjectOf())) {}
 
     /** Makes a release free the locks immediately, despite `min_hold`. */
     fun cancelMinHold(): Request<Unit> =
-        Request("CancelMinHold", fields().toString()) {}
+        Request("CancelMinHold", writeJson(jsonObjectOf())) {}
 
     /** Turns a write lease into a read lease. */
     fun downgrade(): Request<Unit> =
-        Request("Downgrade", fields().toString()) {}
+        Request("Downgrade", writeJson(jsonObjectOf())) {}
 
     /** Turns the only read lease into a write lease, with a new fencing token. */
     fun upgrade(): Request<Unit> =
-        Request("Upgrade", fields().toString()) {}
+        Request("Upgrade", writeJson(jsonObjectOf())) {}
 
     /**
      * Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
      * it has finished releases the lock.
      */
     fun detach(): Request<String> =
-        Request("Detach", fields().toString()) { v -> v.jsonPrimitive.content }
+        Request("Detach", writeJson(jsonObjectOf())) { v -> v as String }
 
     /** Parses options for any number of acquires. The handle refers to no client, so all can share it. */
     fun parseOptions(options: OptionsSpec): Spec =
-        Spec("ParseOptions", fields("options" to options.toJson()).toString())
+        Spec("ParseOptions", writeJson(jsonObjectOf("options" to options.toJson())))
 
     /** Takes over a detached lease, through a client. */
     fun resume(ticket: String): Acquisition =
-        Acquisition("Resume", fields("ticket" to JsonPrimitive(ticket)).toString())
+        Acquisition("Resume", writeJson(jsonObjectOf("ticket" to ticket)))
 
     /** Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version. */
     fun resize(name: String, newCapacity: Int, capacity: Int? = null): Request<Long> =
-        Request("Resize", fields("name" to JsonPrimitive(name), "new_capacity" to JsonPrimitive(newCapacity), "capacity" to capacity?.let { JsonPrimitive(it) }).toString()) { v -> v.jsonPrimitive.long }
+        Request("Resize", writeJson(jsonObjectOf("name" to name, "new_capacity" to newCapacity, "capacity" to capacity))) { v -> (v as Number).toLong() }
 
     /** The log events of this process from now on. It never ends. A forked child must subscribe again. */
     fun logs(): Topic<LogEvent> =
-        Topic("Logs", fields().toString()) { v -> toLogEvent(v) }
+        Topic("Logs", writeJson(jsonObjectOf())) { v -> toLogEvent(v) }
 
     /** Creates a manager. */
     fun openManager(format: ConfigFormat, config: String, client: ClientSpec): Spec =
-        Spec("OpenManager", fields("format" to format.toJson(), "config" to JsonPrimitive(config), "client" to client.toJson()).toString())
+        Spec("OpenManager", writeJson(jsonObjectOf("format" to format.toJson(), "config" to config, "client" to client.toJson())))
 
     /** Opens a lock that the configuration describes. Its handle can acquire it, and accepts `Resize`. */
     fun openManagedLock(name: String, lockType: LockType): Spec =
-        Spec("OpenManagedLock", fields("name" to JsonPrimitive(name), "lock_type" to lockType.toJson()).toString())
+        Spec("OpenManagedLock", writeJson(jsonObjectOf("name" to name, "lock_type" to lockType.toJson())))
 
     /** Returns the configured capacity of a managed semaphore. */
     fun managedCapacity(): Request<Int> =
-        Request("ManagedCapacity", fields().toString()) { v -> v.jsonPrimitive.long.toInt() }
+        Request("ManagedCapacity", writeJson(jsonObjectOf())) { v -> (v as Number).toInt() }
 
     /** Returns one holder of a manager's lock, if it is held. */
     fun getHolder(name: String): Request<HolderInfo?> =
-        Request("GetHolder", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toHolderInfo(v) }
+        Request("GetHolder", writeJson(jsonObjectOf("name" to name))) { v -> if (v == null) null else toHolderInfo(v) }
 
     /** Returns a page of the locks in all of a manager's stores. */
     fun listManagedLocks(prefix: String, limit: Int, after: String? = null): Request<List<StoreLockInfo>> =
-        Request("ListManagedLocks", fields("prefix" to JsonPrimitive(prefix), "limit" to JsonPrimitive(limit), "after" to after?.let { JsonPrimitive(it) }).toString()) { v -> v.jsonArray.map { toStoreLockInfo(it) } }
+        Request("ListManagedLocks", writeJson(jsonObjectOf("prefix" to prefix, "limit" to limit, "after" to after))) { v -> (v as List<*>).map { toStoreLockInfo(it) } }
 
     /** Checks all of a manager's stores concurrently. */
     fun checkHealth(): Request<List<StoreHealth>> =
-        Request("CheckHealth", fields().toString()) { v -> v.jsonArray.map { toStoreHealth(it) } }
+        Request("CheckHealth", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toStoreHealth(it) } }
 
     /** Returns the use of one lock, if this process uses it. */
     fun getUsage(name: String): Request<LockUsage?> =
-        Request("GetUsage", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLockUsage(v) }
+        Request("GetUsage", writeJson(jsonObjectOf("name" to name))) { v -> if (v == null) null else toLockUsage(v) }
 
     /** Returns the use of every lock that this process uses, by name. */
     fun listUsage(): Request<List<LockUsage>> =
-        Request("ListUsage", fields().toString()) { v -> v.jsonArray.map { toLockUsage(it) } }
+        Request("ListUsage", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toLockUsage(it) } }
 
     /** Returns the metrics in the Prometheus text format. */
     fun metricsText(): Request<String> =
-        Request("MetricsText", fields().toString()) { v -> v.jsonPrimitive.content }
+        Request("MetricsText", writeJson(jsonObjectOf())) { v -> v as String }
 
     /** Returns the metrics, for a language's own metrics library. */
     fun collectMetrics(): Request<List<MetricFamily>> =
-        Request("CollectMetrics", fields().toString()) { v -> v.jsonArray.map { toMetricFamily(it) } }
+        Request("CollectMetrics", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toMetricFamily(it) } }
 
     /** Returns the statistics. */
     fun getStats(): Request<Stats> =
-        Request("GetStats", fields().toString()) { v -> toStats(v) }
+        Request("GetStats", writeJson(jsonObjectOf())) { v -> toStats(v) }
 
     /** Acquires all locks or none. Their own waits are ignored. */
     fun acquireAll(locks: List<LockSpec>, tryOnly: Boolean? = null, wait: String? = null): Acquisition =
-        Acquisition("AcquireAll", fields("locks" to JsonArray(locks.map { it.toJson() }), "try_only" to tryOnly?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+        Acquisition("AcquireAll", writeJson(jsonObjectOf("locks" to locks.map { it.toJson() }, "try_only" to tryOnly, "wait" to wait)))
 
     /** Tries each lock independently. The lease has a part for each lock that was acquired. */
     fun tryAcquireEach(locks: List<LockSpec>): Acquisition =
-        Acquisition("TryAcquireEach", fields("locks" to JsonArray(locks.map { it.toJson() })).toString())
+        Acquisition("TryAcquireEach", writeJson(jsonObjectOf("locks" to locks.map { it.toJson() })))
 
     /** Returns one result per requested lock, for the lease of `TryAcquireEach`. */
     fun eachResults(): Request<List<EachResult>> =
-        Request("EachResults", fields().toString()) { v -> v.jsonArray.map { toEachResult(it) } }
+        Request("EachResults", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toEachResult(it) } }
 
     /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
     fun openRateLimiter(name: String, limit: Long, window: String, algorithm: String? = null, burst: Long? = null, failOpen: Boolean? = null): Spec =
-        Spec("OpenRateLimiter", fields("name" to JsonPrimitive(name), "limit" to JsonPrimitive(limit), "window" to JsonPrimitive(window), "algorithm" to algorithm?.let { JsonPrimitive(it) }, "burst" to burst?.let { JsonPrimitive(it) }, "fail_open" to failOpen?.let { JsonPrimitive(it) }).toString())
+        Spec("OpenRateLimiter", writeJson(jsonObjectOf("name" to name, "limit" to limit, "window" to window, "algorithm" to algorithm, "burst" to burst, "fail_open" to failOpen)))
 
     /** Takes `weight` permits if they are all available, without waiting for them. */
     fun rateLimiterTryAcquire(weight: Long): Request<RateDecision> =
-        Request("RateLimiterTryAcquire", fields("weight" to JsonPrimitive(weight)).toString()) { v -> toRateDecision(v) }
+        Request("RateLimiterTryAcquire", writeJson(jsonObjectOf("weight" to weight))) { v -> toRateDecision(v) }
 
     /**
      * Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
      * available within `wait`. Without `wait`, it waits forever.
      */
     fun rateLimiterAcquire(weight: Long, wait: String? = null): Request<RateDecision> =
-        Request("RateLimiterAcquire", fields("weight" to JsonPrimitive(weight), "wait" to wait?.let { JsonPrimitive(it) }).toString()) { v -> toRateDecision(v) }
+        Request("RateLimiterAcquire", writeJson(jsonObjectOf("weight" to weight, "wait" to wait))) { v -> toRateDecision(v) }
 
     /** Registers an instance of a service, and always returns a lease. Releasing it deregisters. */
     fun serviceRegister(name: String, metadata: List<ServiceMetadataInput>, id: String? = null, ttl: String? = null, wait: String? = null): Acquisition =
-        Acquisition("ServiceRegister", fields("name" to JsonPrimitive(name), "metadata" to JsonArray(metadata.map { it.toJson() }), "id" to id?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+        Acquisition("ServiceRegister", writeJson(jsonObjectOf("name" to name, "metadata" to metadata.map { it.toJson() }, "id" to id, "ttl" to ttl, "wait" to wait)))
 
     /** Returns the id of the instance that a lease registers, without contacting the store. */
     fun serviceInstanceId(): Request<String> =
-        Request("ServiceInstanceId", fields().toString()) { v -> v.jsonPrimitive.content }
+        Request("ServiceInstanceId", writeJson(jsonObjectOf())) { v -> v as String }
 
     /** Replaces all metadata of the instance that a lease registers. */
     fun serviceSetMetadata(metadata: List<ServiceMetadataInput>): Request<Unit> =
-        Request("ServiceSetMetadata", fields("metadata" to JsonArray(metadata.map { it.toJson() })).toString()) {}
+        Request("ServiceSetMetadata", writeJson(jsonObjectOf("metadata" to metadata.map { it.toJson() }))) {}
 
     /** Returns a service's live instances, sorted by id. */
     fun serviceList(name: String): Request<List<ServiceInstance>> =
-        Request("ServiceList", fields("name" to JsonPrimitive(name)).toString()) { v -> v.jsonArray.map { toServiceInstance(it) } }
+        Request("ServiceList", writeJson(jsonObjectOf("name" to name))) { v -> (v as List<*>).map { toServiceInstance(it) } }
 
     /**
      * A service's live instances, sorted by id, and then the whole list again after each change. It
      * never ends.
      */
     fun serviceChanges(name: String): Topic<List<ServiceInstance>> =
-        Topic("ServiceChanges", fields("name" to JsonPrimitive(name)).toString()) { v -> v.jsonArray.map { toServiceInstance(it) } }
+        Topic("ServiceChanges", writeJson(jsonObjectOf("name" to name))) { v -> (v as List<*>).map { toServiceInstance(it) } }
 
     /** Asks a lock's holders to release it and waits for them, through a client or a manager. */
     fun requestRelease(request: ReleaseRequestSpec): Request<RequestReleaseResult> =
-        Request("RequestRelease", fields("request" to request.toJson()).toString()) { v -> toRequestReleaseResult(v) }
+        Request("RequestRelease", writeJson(jsonObjectOf("request" to request.toJson()))) { v -> toRequestReleaseResult(v) }
 
     /** Requests a release through a manager, and force-releases the leases that remain. */
     fun revoke(request: ReleaseRequestSpec): Request<RequestReleaseResult> =
-        Request("Revoke", fields("request" to request.toJson()).toString()) { v -> toRequestReleaseResult(v) }
+        Request("Revoke", writeJson(jsonObjectOf("request" to request.toJson()))) { v -> toRequestReleaseResult(v) }
 
     /**
      * The release requests for a single lease, until it ends. Each request goes to one subscription, so
      * a lease's listeners should share one.
      */
     fun releaseRequests(): Topic<ReleaseRequest> =
-        Topic("ReleaseRequests", fields().toString()) { v -> toReleaseRequest(v) }
+        Topic("ReleaseRequests", writeJson(jsonObjectOf())) { v -> toReleaseRequest(v) }
 
     /** Opens the definition of a saga on a client. Inspecting sagas requires no steps. */
     fun openSaga(name: String, steps: List<SagaStepSpec>, retention: String? = null, ttl: String? = null): Spec =
-        Spec("OpenSaga", fields("name" to JsonPrimitive(name), "steps" to JsonArray(steps.map { it.toJson() }), "retention" to retention?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }).toString())
+        Spec("OpenSaga", writeJson(jsonObjectOf("name" to name, "steps" to steps.map { it.toJson() }, "retention" to retention, "ttl" to ttl)))
 
     /**
      * Starts a saga through its definition, and always returns the lease of its run. If the id exists,
      * it waits until no other process runs that saga, and continues it.
      */
     fun startSaga(id: String, input: ByteArray, locks: List<SagaStepLocks>): Acquisition =
-        Acquisition("StartSaga", fields("id" to JsonPrimitive(id), "input" to rangeOf(input), "locks" to JsonArray(locks.map { it.toJson() })).toString(), input)
+        Acquisition("StartSaga", writeJson(jsonObjectOf("id" to id, "input" to rangeOf(input), "locks" to locks.map { it.toJson() })), input)
 
     /**
      * Takes over a saga through its definition. Returns the lease of its run, or no lease if another
      * process runs it.
      */
     fun resumeSaga(id: String): Acquisition =
-        Acquisition("ResumeSaga", fields("id" to JsonPrimitive(id)).toString())
+        Acquisition("ResumeSaga", writeJson(jsonObjectOf("id" to id)))
 
     /** Continues a failed saga through its definition, and always returns the lease of its run. */
     fun retrySaga(id: String): Acquisition =
-        Acquisition("RetrySaga", fields("id" to JsonPrimitive(id)).toString())
+        Acquisition("RetrySaga", writeJson(jsonObjectOf("id" to id)))
 
     /** Returns the status of a saga of a definition, if it exists. */
     fun getSagaStatus(id: String): Request<SagaStatus?> =
-        Request("GetSagaStatus", fields("id" to JsonPrimitive(id)).toString()) { v -> if (v is JsonNull) null else toSagaStatus(v) }
+        Request("GetSagaStatus", writeJson(jsonObjectOf("id" to id))) { v -> if (v == null) null else toSagaStatus(v) }
 
     /** Returns all sagas of a definition, sorted by id. */
     fun listSagas(): Request<List<SagaStatus>> =
-        Request("ListSagas", fields().toString()) { v -> v.jsonArray.map { toSagaStatus(it) } }
+        Request("ListSagas", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toSagaStatus(it) } }
 
     /**
      * Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
      * and drive each run that it returns.
      */
     fun listUnfinishedSagas(): Request<List<String>> =
-        Request("ListUnfinishedSagas", fields().toString()) { v -> v.jsonArray.map { it.jsonPrimitive.content } }
+        Request("ListUnfinishedSagas", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { it as String } }
 
     /**
      * Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
@@ -661,379 +654,379 @@ internal object Protocol {
      * error: release it and request the next task, which fails if the run cannot continue.
      */
     fun nextSagaTask(): Acquisition =
-        Acquisition("NextSagaTask", fields().toString())
+        Acquisition("NextSagaTask", writeJson(jsonObjectOf()))
 
     /** Returns the status of a run's saga, without contacting the store. */
     fun getSagaRunStatus(): Request<SagaStatus> =
-        Request("GetSagaRunStatus", fields().toString()) { v -> toSagaStatus(v) }
+        Request("GetSagaRunStatus", writeJson(jsonObjectOf())) { v -> toSagaStatus(v) }
 
     /** Describes a task, without contacting the store. */
     fun describeSagaTask(): Request<SagaContext> =
-        Request("DescribeSagaTask", fields().toString()) { v -> toSagaContext(v) }
+        Request("DescribeSagaTask", writeJson(jsonObjectOf())) { v -> toSagaContext(v) }
 
     /** Reports that a task succeeded. It is ignored if the task's lease was lost. */
     fun completeSagaTask(result: ByteArray? = null): Request<Unit> =
-        Request("CompleteSagaTask", fields("result" to result?.let { rangeOf(it) }).toString(), result) {}
+        Request("CompleteSagaTask", writeJson(jsonObjectOf("result" to result?.let { rangeOf(it) })), result) {}
 
     /** Reports that a task failed. It is ignored if the task's lease was lost. */
     fun failSagaTask(error: String, permanent: Boolean? = null): Request<Unit> =
-        Request("FailSagaTask", fields("error" to JsonPrimitive(error), "permanent" to permanent?.let { JsonPrimitive(it) }).toString()) {}
+        Request("FailSagaTask", writeJson(jsonObjectOf("error" to error, "permanent" to permanent))) {}
 
     /** Creates a tracer. */
     fun openTracer(): Spec =
-        Spec("OpenTracer", fields().toString())
+        Spec("OpenTracer", writeJson(jsonObjectOf()))
 
     /** The spans of a tracer. It never ends. */
     fun spans(): Topic<FinishedSpan> =
-        Topic("Spans", fields().toString()) { v -> toFinishedSpan(v) }
+        Topic("Spans", writeJson(jsonObjectOf())) { v -> toFinishedSpan(v) }
 
     /** Creates an empty test store. */
     fun openTestStore(): Spec =
-        Spec("OpenTestStore", fields().toString())
+        Spec("OpenTestStore", writeJson(jsonObjectOf()))
 
     /** Creates a client of a test store. */
     fun connectTestStore(client: ClientSpec): Spec =
-        Spec("ConnectTestStore", fields("client" to client.toJson()).toString())
+        Spec("ConnectTestStore", writeJson(jsonObjectOf("client" to client.toJson())))
 
     /** Skips time in a test store. The renewals and expiries in between happen before it finishes. */
     fun advance(duration: String): Request<Unit> =
-        Request("Advance", fields("duration" to JsonPrimitive(duration)).toString()) {}
+        Request("Advance", writeJson(jsonObjectOf("duration" to duration))) {}
 
     /** Ends all leases of a lock in a test store immediately, and returns whether there was one. */
     fun lose(name: String): Request<Boolean> =
-        Request("Lose", fields("name" to JsonPrimitive(name)).toString()) { v -> v.jsonPrimitive.boolean }
+        Request("Lose", writeJson(jsonObjectOf("name" to name))) { v -> v as Boolean }
 
     /** Starts or ends an outage of a test store. */
     fun setOutage(outage: Boolean): Request<Unit> =
-        Request("SetOutage", fields("outage" to JsonPrimitive(outage)).toString()) {}
+        Request("SetOutage", writeJson(jsonObjectOf("outage" to outage))) {}
 }
 
-private fun ByteArray.toAdvice(v: JsonElement): Advice = Advice(
-    toAdviceItem(v["store"]),
-    toAdviceItem(v["lock_type"]),
-    toAdviceItem(v["ttl"]),
-    v["deployment"].jsonArray.map { toAdviceItem(it) },
-    v["monitoring"].jsonArray.map { toAdviceItem(it) },
-    v["security"].jsonArray.map { toAdviceItem(it) },
-    v["conflicts"].jsonArray.map { toAdviceConflict(it) },
-    v["config"].jsonPrimitive.content,
-    v["text"].jsonPrimitive.content,
+private fun ByteArray.toAdvice(v: Any?): Advice = Advice(
+    toAdviceItem(v.field("store")),
+    toAdviceItem(v.field("lock_type")),
+    toAdviceItem(v.field("ttl")),
+    (v.field("deployment") as List<*>).map { toAdviceItem(it) },
+    (v.field("monitoring") as List<*>).map { toAdviceItem(it) },
+    (v.field("security") as List<*>).map { toAdviceItem(it) },
+    (v.field("conflicts") as List<*>).map { toAdviceConflict(it) },
+    v.field("config") as String,
+    v.field("text") as String,
 )
 
-private fun ByteArray.toAdviceConflict(v: JsonElement): AdviceConflict = AdviceConflict(
-    v["requirements"].jsonArray.map { it.jsonPrimitive.content },
-    v["explanation"].jsonPrimitive.content,
+private fun ByteArray.toAdviceConflict(v: Any?): AdviceConflict = AdviceConflict(
+    (v.field("requirements") as List<*>).map { it as String },
+    v.field("explanation") as String,
 )
 
-private fun ByteArray.toAdviceItem(v: JsonElement): AdviceItem = AdviceItem(
-    v["choice"].jsonPrimitive.content,
-    v["reason"].jsonPrimitive.content,
+private fun ByteArray.toAdviceItem(v: Any?): AdviceItem = AdviceItem(
+    v.field("choice") as String,
+    v.field("reason") as String,
 )
 
-private fun ByteArray.toAuditAction(v: JsonElement): AuditAction = AuditAction.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toAuditAction(v: Any?): AuditAction = AuditAction.valueOf((v as String).uppercase())
 
-private fun ByteArray.toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
-    Instant.EPOCH + toDuration(v["at"].jsonPrimitive.double),
-    toClientInfo(v["actor"]),
-    toAuditAction(v["action"]),
-    v["store"].jsonPrimitive.content,
-    v["lock"].jsonPrimitive.content,
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    v["reason"].jsonPrimitive.content,
-    if (v["holder"] is JsonNull) null else toClientInfo(v["holder"]),
-    toAuditOutcome(v["outcome"]),
-    if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
+private fun ByteArray.toAuditEvent(v: Any?): AuditEvent = AuditEvent(
+    Instant.EPOCH + toDuration((v.field("at") as Number).toDouble()),
+    toClientInfo(v.field("actor")),
+    toAuditAction(v.field("action")),
+    v.field("store") as String,
+    v.field("lock") as String,
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
+    v.field("reason") as String,
+    if (v.field("holder") == null) null else toClientInfo(v.field("holder")),
+    toAuditOutcome(v.field("outcome")),
+    if (v.field("error") == null) null else v.field("error") as String,
 )
 
-private fun ByteArray.toAuditOutcome(v: JsonElement): AuditOutcome = AuditOutcome.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toAuditOutcome(v: Any?): AuditOutcome = AuditOutcome.valueOf((v as String).uppercase())
 
-private fun ByteArray.toCacheEntry(v: JsonElement): CacheEntry = CacheEntry(
-    if (v["value"] is JsonNull) null else copyOfRange(v["value"].jsonArray),
-    v["stale"].jsonPrimitive.boolean,
+private fun ByteArray.toCacheEntry(v: Any?): CacheEntry = CacheEntry(
+    if (v.field("value") == null) null else copyOfRange(v.field("value") as List<*>),
+    v.field("stale") as Boolean,
 )
 
-private fun ByteArray.toClientInfo(v: JsonElement): ClientInfo = ClientInfo(
-    v["host"].jsonPrimitive.content,
-    v["pid"].jsonPrimitive.long.toInt(),
-    v["language"].jsonPrimitive.content,
-    Instant.EPOCH + toDuration(v["since"].jsonPrimitive.double),
-    v["note"].jsonPrimitive.content,
+private fun ByteArray.toClientInfo(v: Any?): ClientInfo = ClientInfo(
+    v.field("host") as String,
+    (v.field("pid") as Number).toInt(),
+    v.field("language") as String,
+    Instant.EPOCH + toDuration((v.field("since") as Number).toDouble()),
+    v.field("note") as String,
 )
 
-private fun ByteArray.toColumnSql(v: JsonElement): ColumnSql = ColumnSql(
-    v["definition_sql"].jsonPrimitive.content,
-    v["set_sql"].jsonPrimitive.content,
-    v["where_sql"].jsonPrimitive.content,
+private fun ByteArray.toColumnSql(v: Any?): ColumnSql = ColumnSql(
+    v.field("definition_sql") as String,
+    v.field("set_sql") as String,
+    v.field("where_sql") as String,
 )
 
-private fun ByteArray.toCredentialsRequest(v: JsonElement): CredentialsRequest = CredentialsRequest(
-    v["id"].jsonPrimitive.long,
+private fun ByteArray.toCredentialsRequest(v: Any?): CredentialsRequest = CredentialsRequest(
+    (v.field("id") as Number).toLong(),
 )
 
-private fun ByteArray.toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(
-    v["checks"].jsonPrimitive.long,
-    v["cycles_found"].jsonPrimitive.long,
-    v["victims"].jsonPrimitive.long,
-    v["max_cycle_len"].jsonPrimitive.long,
-    v["max_chain_len"].jsonPrimitive.long,
-    v["max_blocked_waiters"].jsonPrimitive.long,
-    v["truncated_checks"].jsonPrimitive.long,
+private fun ByteArray.toDeadlockStats(v: Any?): DeadlockStats = DeadlockStats(
+    (v.field("checks") as Number).toLong(),
+    (v.field("cycles_found") as Number).toLong(),
+    (v.field("victims") as Number).toLong(),
+    (v.field("max_cycle_len") as Number).toLong(),
+    (v.field("max_chain_len") as Number).toLong(),
+    (v.field("max_blocked_waiters") as Number).toLong(),
+    (v.field("truncated_checks") as Number).toLong(),
 )
 
-private fun ByteArray.toDistribution(v: JsonElement): Distribution = Distribution(
-    v["count"].jsonPrimitive.long,
-    toDuration(v["total"].jsonPrimitive.double),
-    toDuration(v["p50"].jsonPrimitive.double),
-    toDuration(v["p95"].jsonPrimitive.double),
-    toDuration(v["p99"].jsonPrimitive.double),
-    toDuration(v["max"].jsonPrimitive.double),
+private fun ByteArray.toDistribution(v: Any?): Distribution = Distribution(
+    (v.field("count") as Number).toLong(),
+    toDuration((v.field("total") as Number).toDouble()),
+    toDuration((v.field("p50") as Number).toDouble()),
+    toDuration((v.field("p95") as Number).toDouble()),
+    toDuration((v.field("p99") as Number).toDouble()),
+    toDuration((v.field("max") as Number).toDouble()),
 )
 
-private fun ByteArray.toEachResult(v: JsonElement): EachResult = EachResult(
-    if (v["part"] is JsonNull) null else v["part"].jsonPrimitive.long.toInt(),
-    if (v["error"] is JsonNull) null else fromFailure(v["error"]),
+private fun ByteArray.toEachResult(v: Any?): EachResult = EachResult(
+    if (v.field("part") == null) null else (v.field("part") as Number).toInt(),
+    if (v.field("error") == null) null else fromFailure(v.field("error")),
 )
 
-private fun ByteArray.toFencingConstants(v: JsonElement): FencingConstants = FencingConstants(
-    v["http_header"].jsonPrimitive.content,
-    v["http_stale_status"].jsonPrimitive.long.toInt(),
-    v["redis_script"].jsonPrimitive.content,
-    v["redis_stale_error"].jsonPrimitive.content,
+private fun ByteArray.toFencingConstants(v: Any?): FencingConstants = FencingConstants(
+    v.field("http_header") as String,
+    (v.field("http_stale_status") as Number).toInt(),
+    v.field("redis_script") as String,
+    v.field("redis_stale_error") as String,
 )
 
-private fun ByteArray.toFencingHeader(v: JsonElement): FencingHeader = FencingHeader(
-    v["lock"].jsonPrimitive.content,
-    v["fencing_token"].jsonPrimitive.long,
+private fun ByteArray.toFencingHeader(v: Any?): FencingHeader = FencingHeader(
+    v.field("lock") as String,
+    (v.field("fencing_token") as Number).toLong(),
 )
 
-private fun ByteArray.toFinishedSpan(v: JsonElement): FinishedSpan = FinishedSpan(
-    v["name"].jsonPrimitive.content,
-    v["parent"].jsonPrimitive.content,
-    if (v["blocker"] is JsonNull) null else v["blocker"].jsonPrimitive.content,
-    v["start_us"].jsonPrimitive.long,
-    v["end_us"].jsonPrimitive.long,
-    v["lock"].jsonPrimitive.content,
-    v["outcome"].jsonPrimitive.content,
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
+private fun ByteArray.toFinishedSpan(v: Any?): FinishedSpan = FinishedSpan(
+    v.field("name") as String,
+    v.field("parent") as String,
+    if (v.field("blocker") == null) null else v.field("blocker") as String,
+    (v.field("start_us") as Number).toLong(),
+    (v.field("end_us") as Number).toLong(),
+    v.field("lock") as String,
+    v.field("outcome") as String,
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
+    if (v.field("error") == null) null else v.field("error") as String,
 )
 
-private fun ByteArray.toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
-    toLockMode(v["mode"]),
-    if (v["permits"] is JsonNull) null else v["permits"].jsonPrimitive.long.toInt(),
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    toDuration(v["remaining_ttl"].jsonPrimitive.double),
-    toDuration(v["store_ttl"].jsonPrimitive.double),
-    toClientInfo(v["client"]),
+private fun ByteArray.toHolderInfo(v: Any?): HolderInfo = HolderInfo(
+    toLockMode(v.field("mode")),
+    if (v.field("permits") == null) null else (v.field("permits") as Number).toInt(),
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
+    toDuration((v.field("remaining_ttl") as Number).toDouble()),
+    toDuration((v.field("store_ttl") as Number).toDouble()),
+    toClientInfo(v.field("client")),
 )
 
-private fun ByteArray.toJobRun(v: JsonElement): JobRun = JobRun(
-    Instant.EPOCH + toDuration(v["scheduled_at"].jsonPrimitive.double),
-    Instant.EPOCH + toDuration(v["started_at"].jsonPrimitive.double),
-    if (v["finished_at"] is JsonNull) null else Instant.EPOCH + toDuration(v["finished_at"].jsonPrimitive.double),
-    toJobStatus(v["status"]),
-    if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
-    v["fencing_token"].jsonPrimitive.long,
-    toClientInfo(v["client"]),
+private fun ByteArray.toJobRun(v: Any?): JobRun = JobRun(
+    Instant.EPOCH + toDuration((v.field("scheduled_at") as Number).toDouble()),
+    Instant.EPOCH + toDuration((v.field("started_at") as Number).toDouble()),
+    if (v.field("finished_at") == null) null else Instant.EPOCH + toDuration((v.field("finished_at") as Number).toDouble()),
+    toJobStatus(v.field("status")),
+    if (v.field("error") == null) null else v.field("error") as String,
+    (v.field("fencing_token") as Number).toLong(),
+    toClientInfo(v.field("client")),
 )
 
-private fun ByteArray.toJobStatus(v: JsonElement): JobStatus = JobStatus.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toJobStatus(v: Any?): JobStatus = JobStatus.valueOf((v as String).uppercase())
 
-private fun ByteArray.toLeader(v: JsonElement): Leader = Leader(
-    v["fencing_token"].jsonPrimitive.long,
-    copyOfRange(v["value"].jsonArray),
-    toClientInfo(v["client"]),
+private fun ByteArray.toLeader(v: Any?): Leader = Leader(
+    (v.field("fencing_token") as Number).toLong(),
+    copyOfRange(v.field("value") as List<*>),
+    toClientInfo(v.field("client")),
 )
 
-private fun ByteArray.toLeaseDetails(v: JsonElement): LeaseDetails = LeaseDetails(
-    toLockMode(v["mode"]),
-    if (v["epoch"] is JsonNull) null else v["epoch"].jsonPrimitive.long,
-    if (v["owner"] is JsonNull) null else v["owner"].jsonPrimitive.content,
-    v["degraded"].jsonPrimitive.boolean,
+private fun ByteArray.toLeaseDetails(v: Any?): LeaseDetails = LeaseDetails(
+    toLockMode(v.field("mode")),
+    if (v.field("epoch") == null) null else (v.field("epoch") as Number).toLong(),
+    if (v.field("owner") == null) null else v.field("owner") as String,
+    v.field("degraded") as Boolean,
 )
 
-private fun ByteArray.toLockEvent(v: JsonElement): LockEvent = LockEvent(
-    toLockEventKind(v["kind"]),
-    Instant.EPOCH + toDuration(v["at"].jsonPrimitive.double),
-    if (v["lock"] is JsonNull) null else v["lock"].jsonPrimitive.content,
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    if (v["duration"] is JsonNull) null else toDuration(v["duration"].jsonPrimitive.double),
-    if (v["lost_reason"] is JsonNull) null else toLostReason(v["lost_reason"]),
-    if (v["detail"] is JsonNull) null else v["detail"].jsonPrimitive.content,
-    v["dropped"].jsonPrimitive.long,
+private fun ByteArray.toLockEvent(v: Any?): LockEvent = LockEvent(
+    toLockEventKind(v.field("kind")),
+    Instant.EPOCH + toDuration((v.field("at") as Number).toDouble()),
+    if (v.field("lock") == null) null else v.field("lock") as String,
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
+    if (v.field("duration") == null) null else toDuration((v.field("duration") as Number).toDouble()),
+    if (v.field("lost_reason") == null) null else toLostReason(v.field("lost_reason")),
+    if (v.field("detail") == null) null else v.field("detail") as String,
+    (v.field("dropped") as Number).toLong(),
 )
 
-private fun ByteArray.toLockEventKind(v: JsonElement): LockEventKind = LockEventKind.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLockEventKind(v: Any?): LockEventKind = LockEventKind.valueOf((v as String).uppercase())
 
-private fun ByteArray.toLockInfo(v: JsonElement): LockInfo = LockInfo(
-    v["name"].jsonPrimitive.content,
-    v["holders"].jsonArray.map { toHolderInfo(it) },
-    v["holder_count"].jsonPrimitive.long,
-    v["waiters"].jsonArray.map { toWaiterInfo(it) },
-    v["waiter_count"].jsonPrimitive.long,
+private fun ByteArray.toLockInfo(v: Any?): LockInfo = LockInfo(
+    v.field("name") as String,
+    (v.field("holders") as List<*>).map { toHolderInfo(it) },
+    (v.field("holder_count") as Number).toLong(),
+    (v.field("waiters") as List<*>).map { toWaiterInfo(it) },
+    (v.field("waiter_count") as Number).toLong(),
 )
 
-private fun ByteArray.toLockMode(v: JsonElement): LockMode = LockMode.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLockMode(v: Any?): LockMode = LockMode.valueOf((v as String).uppercase())
 
-private fun ByteArray.toLockStats(v: JsonElement): LockStats = LockStats(
-    v["name"].jsonPrimitive.content,
-    v["calls"].jsonPrimitive.long,
-    v["acquires"].jsonPrimitive.long,
-    v["busy"].jsonPrimitive.long,
-    v["timeouts"].jsonPrimitive.long,
-    v["deadlocks"].jsonPrimitive.long,
-    v["failures"].jsonPrimitive.long,
-    v["losses"].jsonPrimitive.long,
-    v["held"].jsonPrimitive.long,
-    v["waiting"].jsonPrimitive.long,
-    toDistribution(v["acquire_time"]),
-    toDistribution(v["wait_time"]),
-    toDistribution(v["hold_time"]),
+private fun ByteArray.toLockStats(v: Any?): LockStats = LockStats(
+    v.field("name") as String,
+    (v.field("calls") as Number).toLong(),
+    (v.field("acquires") as Number).toLong(),
+    (v.field("busy") as Number).toLong(),
+    (v.field("timeouts") as Number).toLong(),
+    (v.field("deadlocks") as Number).toLong(),
+    (v.field("failures") as Number).toLong(),
+    (v.field("losses") as Number).toLong(),
+    (v.field("held") as Number).toLong(),
+    (v.field("waiting") as Number).toLong(),
+    toDistribution(v.field("acquire_time")),
+    toDistribution(v.field("wait_time")),
+    toDistribution(v.field("hold_time")),
 )
 
-private fun ByteArray.toLockUsage(v: JsonElement): LockUsage = LockUsage(
-    v["name"].jsonPrimitive.content,
-    v["held"].jsonPrimitive.long,
-    v["waiting"].jsonPrimitive.long,
-    v["idle"].jsonPrimitive.long,
-    if (v["last_used"] is JsonNull) null else Instant.EPOCH + toDuration(v["last_used"].jsonPrimitive.double),
+private fun ByteArray.toLockUsage(v: Any?): LockUsage = LockUsage(
+    v.field("name") as String,
+    (v.field("held") as Number).toLong(),
+    (v.field("waiting") as Number).toLong(),
+    (v.field("idle") as Number).toLong(),
+    if (v.field("last_used") == null) null else Instant.EPOCH + toDuration((v.field("last_used") as Number).toDouble()),
 )
 
-private fun ByteArray.toLogEvent(v: JsonElement): LogEvent = LogEvent(
-    toLogLevel(v["level"]),
-    v["message"].jsonPrimitive.content,
+private fun ByteArray.toLogEvent(v: Any?): LogEvent = LogEvent(
+    toLogLevel(v.field("level")),
+    v.field("message") as String,
 )
 
-private fun ByteArray.toLogLevel(v: JsonElement): LogLevel = LogLevel.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLogLevel(v: Any?): LogLevel = LogLevel.valueOf((v as String).uppercase())
 
-private fun ByteArray.toLostReason(v: JsonElement): LostReason = LostReason.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toLostReason(v: Any?): LostReason = LostReason.valueOf((v as String).uppercase())
 
-private fun ByteArray.toMetricFamily(v: JsonElement): MetricFamily = MetricFamily(
-    v["name"].jsonPrimitive.content,
-    v["help"].jsonPrimitive.content,
-    toMetricKind(v["kind"]),
-    v["bounds"].jsonArray.map { it.jsonPrimitive.double },
-    v["series"].jsonArray.map { toMetricSeries(it) },
+private fun ByteArray.toMetricFamily(v: Any?): MetricFamily = MetricFamily(
+    v.field("name") as String,
+    v.field("help") as String,
+    toMetricKind(v.field("kind")),
+    (v.field("bounds") as List<*>).map { (it as Number).toDouble() },
+    (v.field("series") as List<*>).map { toMetricSeries(it) },
 )
 
-private fun ByteArray.toMetricKind(v: JsonElement): MetricKind = MetricKind.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toMetricKind(v: Any?): MetricKind = MetricKind.valueOf((v as String).uppercase())
 
-private fun ByteArray.toMetricSeries(v: JsonElement): MetricSeries = MetricSeries(
-    v["label_names"].jsonArray.map { it.jsonPrimitive.content },
-    v["label_values"].jsonArray.map { it.jsonPrimitive.content },
-    v["value"].jsonPrimitive.double,
-    v["buckets"].jsonArray.map { it.jsonPrimitive.long },
+private fun ByteArray.toMetricSeries(v: Any?): MetricSeries = MetricSeries(
+    (v.field("label_names") as List<*>).map { it as String },
+    (v.field("label_values") as List<*>).map { it as String },
+    (v.field("value") as Number).toDouble(),
+    (v.field("buckets") as List<*>).map { (it as Number).toLong() },
 )
 
-private fun ByteArray.toRateDecision(v: JsonElement): RateDecision = RateDecision(
-    v["allowed"].jsonPrimitive.boolean,
-    v["remaining"].jsonPrimitive.long,
-    toDuration(v["retry_after"].jsonPrimitive.double),
+private fun ByteArray.toRateDecision(v: Any?): RateDecision = RateDecision(
+    v.field("allowed") as Boolean,
+    (v.field("remaining") as Number).toLong(),
+    toDuration((v.field("retry_after") as Number).toDouble()),
 )
 
-private fun ByteArray.toReleaseRequest(v: JsonElement): ReleaseRequest = ReleaseRequest(
-    toClientInfo(v["requester"]),
-    v["reason"].jsonPrimitive.content,
-    toDuration(v["grace_period"].jsonPrimitive.double),
+private fun ByteArray.toReleaseRequest(v: Any?): ReleaseRequest = ReleaseRequest(
+    toClientInfo(v.field("requester")),
+    v.field("reason") as String,
+    toDuration((v.field("grace_period") as Number).toDouble()),
 )
 
-private fun ByteArray.toReleaseStatus(v: JsonElement): ReleaseStatus = ReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toReleaseStatus(v: Any?): ReleaseStatus = ReleaseStatus.valueOf((v as String).uppercase())
 
-private fun ByteArray.toRequestReleaseResult(v: JsonElement): RequestReleaseResult = RequestReleaseResult(
-    toRequestReleaseStatus(v["status"]),
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    if (v["holder"] is JsonNull) null else toClientInfo(v["holder"]),
-    v["others"].jsonArray.map { it.jsonPrimitive.long },
+private fun ByteArray.toRequestReleaseResult(v: Any?): RequestReleaseResult = RequestReleaseResult(
+    toRequestReleaseStatus(v.field("status")),
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
+    if (v.field("holder") == null) null else toClientInfo(v.field("holder")),
+    (v.field("others") as List<*>).map { (it as Number).toLong() },
 )
 
-private fun ByteArray.toRequestReleaseStatus(v: JsonElement): RequestReleaseStatus = RequestReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toRequestReleaseStatus(v: Any?): RequestReleaseStatus = RequestReleaseStatus.valueOf((v as String).uppercase())
 
-private fun ByteArray.toSagaContext(v: JsonElement): SagaContext = SagaContext(
-    v["saga_id"].jsonPrimitive.content,
-    v["step"].jsonPrimitive.content,
-    v["is_compensation"].jsonPrimitive.boolean,
-    v["attempt"].jsonPrimitive.long.toInt(),
-    v["idempotency_key"].jsonPrimitive.content,
-    v["action_key"].jsonPrimitive.content,
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
-    copyOfRange(v["input"].jsonArray),
-    v["results"].jsonArray.map { toSagaStepResult(it) },
-    v["locks"].jsonArray.map { toSagaLock(it) },
+private fun ByteArray.toSagaContext(v: Any?): SagaContext = SagaContext(
+    v.field("saga_id") as String,
+    v.field("step") as String,
+    v.field("is_compensation") as Boolean,
+    (v.field("attempt") as Number).toInt(),
+    v.field("idempotency_key") as String,
+    v.field("action_key") as String,
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
+    copyOfRange(v.field("input") as List<*>),
+    (v.field("results") as List<*>).map { toSagaStepResult(it) },
+    (v.field("locks") as List<*>).map { toSagaLock(it) },
 )
 
-private fun ByteArray.toSagaLock(v: JsonElement): SagaLock = SagaLock(
-    v["name"].jsonPrimitive.content,
-    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+private fun ByteArray.toSagaLock(v: Any?): SagaLock = SagaLock(
+    v.field("name") as String,
+    if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
 )
 
-private fun ByteArray.toSagaState(v: JsonElement): SagaState = SagaState.valueOf(v.jsonPrimitive.content.uppercase())
+private fun ByteArray.toSagaState(v: Any?): SagaState = SagaState.valueOf((v as String).uppercase())
 
-private fun ByteArray.toSagaStatus(v: JsonElement): SagaStatus = SagaStatus(
-    v["id"].jsonPrimitive.content,
-    toSagaState(v["state"]),
-    if (v["step"] is JsonNull) null else v["step"].jsonPrimitive.content,
-    v["attempts"].jsonPrimitive.long.toInt(),
-    copyOfRange(v["input"].jsonArray),
-    v["results"].jsonArray.map { toSagaStepResult(it) },
-    if (v["failed_step"] is JsonNull) null else v["failed_step"].jsonPrimitive.content,
-    if (v["cause"] is JsonNull) null else v["cause"].jsonPrimitive.content,
-    if (v["last_error"] is JsonNull) null else v["last_error"].jsonPrimitive.content,
+private fun ByteArray.toSagaStatus(v: Any?): SagaStatus = SagaStatus(
+    v.field("id") as String,
+    toSagaState(v.field("state")),
+    if (v.field("step") == null) null else v.field("step") as String,
+    (v.field("attempts") as Number).toInt(),
+    copyOfRange(v.field("input") as List<*>),
+    (v.field("results") as List<*>).map { toSagaStepResult(it) },
+    if (v.field("failed_step") == null) null else v.field("failed_step") as String,
+    if (v.field("cause") == null) null else v.field("cause") as String,
+    if (v.field("last_error") == null) null else v.field("last_error") as String,
 )
 
-private fun ByteArray.toSagaStepResult(v: JsonElement): SagaStepResult = SagaStepResult(
-    v["step"].jsonPrimitive.content,
-    copyOfRange(v["value"].jsonArray),
+private fun ByteArray.toSagaStepResult(v: Any?): SagaStepResult = SagaStepResult(
+    v.field("step") as String,
+    copyOfRange(v.field("value") as List<*>),
 )
 
-private fun ByteArray.toServiceInstance(v: JsonElement): ServiceInstance = ServiceInstance(
-    v["id"].jsonPrimitive.content,
-    v["metadata"].jsonArray.map { toServiceMetadataEntry(it) },
-    v["fencing_token"].jsonPrimitive.long,
-    toClientInfo(v["client"]),
+private fun ByteArray.toServiceInstance(v: Any?): ServiceInstance = ServiceInstance(
+    v.field("id") as String,
+    (v.field("metadata") as List<*>).map { toServiceMetadataEntry(it) },
+    (v.field("fencing_token") as Number).toLong(),
+    toClientInfo(v.field("client")),
 )
 
-private fun ByteArray.toServiceMetadataEntry(v: JsonElement): ServiceMetadataEntry = ServiceMetadataEntry(
-    v["key"].jsonPrimitive.content,
-    v["value"].jsonPrimitive.content,
+private fun ByteArray.toServiceMetadataEntry(v: Any?): ServiceMetadataEntry = ServiceMetadataEntry(
+    v.field("key") as String,
+    v.field("value") as String,
 )
 
-private fun ByteArray.toStats(v: JsonElement): Stats = Stats(
-    toLockStats(v["total"]),
-    v["locks"].jsonArray.map { toLockStats(it) },
+private fun ByteArray.toStats(v: Any?): Stats = Stats(
+    toLockStats(v.field("total")),
+    (v.field("locks") as List<*>).map { toLockStats(it) },
 )
 
-private fun ByteArray.toStoreHealth(v: JsonElement): StoreHealth = StoreHealth(
-    v["store"].jsonPrimitive.content,
-    v["url"].jsonPrimitive.content,
-    if (v["round_trip"] is JsonNull) null else toDuration(v["round_trip"].jsonPrimitive.double),
-    if (v["error"] is JsonNull) null else fromFailure(v["error"]),
-    v["held"].jsonPrimitive.long,
-    v["waiting"].jsonPrimitive.long,
+private fun ByteArray.toStoreHealth(v: Any?): StoreHealth = StoreHealth(
+    v.field("store") as String,
+    v.field("url") as String,
+    if (v.field("round_trip") == null) null else toDuration((v.field("round_trip") as Number).toDouble()),
+    if (v.field("error") == null) null else fromFailure(v.field("error")),
+    (v.field("held") as Number).toLong(),
+    (v.field("waiting") as Number).toLong(),
 )
 
-private fun ByteArray.toStoreLockInfo(v: JsonElement): StoreLockInfo = StoreLockInfo(
-    v["store"].jsonPrimitive.content,
-    toLockInfo(v["lock"]),
+private fun ByteArray.toStoreLockInfo(v: Any?): StoreLockInfo = StoreLockInfo(
+    v.field("store") as String,
+    toLockInfo(v.field("lock")),
 )
 
-private fun ByteArray.toTableSql(v: JsonElement): TableSql = TableSql(
-    v["create"].jsonPrimitive.content,
-    v["validate"].jsonArray.map { it.jsonPrimitive.content },
-    v["remove"].jsonPrimitive.content,
+private fun ByteArray.toTableSql(v: Any?): TableSql = TableSql(
+    v.field("create") as String,
+    (v.field("validate") as List<*>).map { it as String },
+    v.field("remove") as String,
 )
 
-private fun ByteArray.toTtlEstimate(v: JsonElement): TtlEstimate = TtlEstimate(
-    toDuration(v["ttl"].jsonPrimitive.double),
-    toDuration(v["wait"].jsonPrimitive.double),
-    v["samples"].jsonPrimitive.long.toInt(),
-    toDuration(v["hold_p95"].jsonPrimitive.double),
-    toDuration(v["wait_p95"].jsonPrimitive.double),
-    v["contention"].jsonPrimitive.double,
-    v["summary"].jsonPrimitive.content,
+private fun ByteArray.toTtlEstimate(v: Any?): TtlEstimate = TtlEstimate(
+    toDuration((v.field("ttl") as Number).toDouble()),
+    toDuration((v.field("wait") as Number).toDouble()),
+    (v.field("samples") as Number).toInt(),
+    toDuration((v.field("hold_p95") as Number).toDouble()),
+    toDuration((v.field("wait_p95") as Number).toDouble()),
+    (v.field("contention") as Number).toDouble(),
+    v.field("summary") as String,
 )
 
-private fun ByteArray.toWaiterInfo(v: JsonElement): WaiterInfo = WaiterInfo(
-    toLockMode(v["mode"]),
-    if (v["permits"] is JsonNull) null else v["permits"].jsonPrimitive.long.toInt(),
-    toClientInfo(v["client"]),
+private fun ByteArray.toWaiterInfo(v: Any?): WaiterInfo = WaiterInfo(
+    toLockMode(v.field("mode")),
+    if (v.field("permits") == null) null else (v.field("permits") as Number).toInt(),
+    toClientInfo(v.field("client")),
 )

@@ -96,6 +96,14 @@ internal class CallbacksTest {
     }
 
     @Test
+    fun `the string codec agrees with kotlinx-serialization, and rejects other values`() {
+        val value = "\"é\\ \u0000\n\u2028 </ 🔒".repeat(5000)
+        assertEquals(value, Codec.json<String>().decode(Codec.jsonString().encode(value)))
+        assertEquals(value, Codec.jsonString().decode(Codec.json<String>().encode(value)))
+        assertFailsWith<InvalidInputException> { Codec.jsonString().decode("42".encodeToByteArray()) }
+    }
+
+    @Test
     fun `a step is cancelled at its timeout, and its own timeout is a failure`() = Store.MEMORY.test { client ->
         val steps = listOf(
             sagaStep<Int, Unit>("a", timeout = 200.milliseconds, retry = SagaRetry(1)) { awaitCancellation() },

@@ -44,6 +44,31 @@ private const val ASYNC_EXAMPLE = """
     }
 """
 
+/** A Java program that stores values, and prints the error of a codec that needs kotlinx-serialization. */
+private const val CODEC_EXAMPLE = """
+    import java.time.Duration;
+    import java.util.List;
+    import leasehold.*;
+
+    class CodecExample {
+        public static void main(String[] arguments) throws Exception {
+            BlockingClient client = Leasehold.connect("memory://").blocking();
+            BlockingCache<String> cache = client.cache("c", Codec.jsonString(), new CacheOptions(Duration.ofHours(1)));
+            cache.set("k", "v");
+            System.out.println(cache.get("k"));
+            BlockingSagaStep<String> step = BlockingSagaStep.of("a", task -> {});
+            System.out.println(client.saga("s", Codec.jsonString(), List.of(step)).run("x", "input").getState());
+            // Spring lists the methods of every bean.
+            List.of(Client.class, BlockingClient.class, Codec.class, BlockingCache.class).forEach(Class::getDeclaredMethods);
+            try {
+                CodecKt.jsonCodec(kotlin.jvm.internal.Reflection.typeOf(String.class));
+            } catch (UnsupportedException error) {
+                System.out.println(error.getMessage());
+            }
+        }
+    }
+"""
+
 /** The installed jar works in an empty Maven project, and reports a clear error if its native library cannot load. */
 @TestInstance(TestInstance.Lifecycle.PER_CLASS)
 internal class PackageTest {
@@ -98,6 +123,7 @@ internal class PackageTest {
         val sources = project.resolve("src/main/java").createDirectories()
         Files.copy(Path.of("src/test/java/First.java"), sources.resolve("First.java"))
         sources.resolve("AsyncExample.java").writeText(ASYNC_EXAMPLE)
+        sources.resolve("CodecExample.java").writeText(CODEC_EXAMPLE)
         maven(project, "compile", "dependency:build-classpath", "-Dmdep.outputFile=$project/classpath", "-DincludeScope=runtime")
     }
 
@@ -114,6 +140,23 @@ internal class PackageTest {
             awaitFree(client, "invoice:42")
             client.close()
         }
+    }
+
+    /** Before you add one, check that it does not change the configuration of Spring, as most JSON libraries do. */
+    @Test
+    fun `the jar brings only the expected libraries`() {
+        val artifacts = classPath.map { Path.of(it).parent.parent.name }.toSet()
+        val kotlin = setOf("kotlin-stdlib", "annotations", "kotlinx-coroutines-core-jvm")
+        assertEquals(kotlin + setOf("leasehold-kotlin", "jna", "nanojson", "slf4j-api"), artifacts)
+    }
+
+    @Test
+    fun `only the JSON codec needs kotlinx-serialization, and its error says so`() {
+        val result = awaitExit(startJvm(classPathWith(jar), "CodecExample"), "CodecExample")
+        assertEquals(0 to "", result.exitCode to result.stderr)
+        val (value, state, error) = result.stdout.lines()
+        assertEquals("v" to "COMPLETED", value to state)
+        assertContains(error, "add org.jetbrains.kotlinx:kotlinx-serialization-json")
     }
 
     /** Spring Boot's parent POM pins the Kotlin version, regardless of the version that leasehold requests. */
