@@ -37,6 +37,20 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     /** Calls [callback] once if the lease is lost. */
     public fun onLost(callback: Consumer<LostReason>): Unit = lease.onLost(callback::accept)
 
+    /**
+     * Makes a loss of the lease interrupt the calling thread, so that work which blocks stops early. If the lease has been
+     * lost, the thread is interrupted immediately.
+     *
+     *     client.withLock("import", lease -> {
+     *         lease.interruptOnLoss();
+     *         return queue.take();
+     *     });
+     *
+     * `withLock` then throws [LockLostException] in place of the `InterruptedException`. The release clears this interrupt,
+     * and none arrives after it. Call this only from a thread that works under the lease until its release.
+     */
+    public fun interruptOnLoss(): Unit = lease.interruptOnLoss()
+
     /** Waits for the next release request. Returns null once the lease has ended. An interrupt loses no request. */
     @Throws(InterruptedException::class)
     public fun awaitReleaseRequest(): ReleaseRequest? = lease.requestStream.nextBlocking()

@@ -34,6 +34,9 @@ public class BlockingMultiLease internal constructor(private val leases: MultiLe
     /** Calls [callback] once if any lease is lost. */
     public fun onLost(callback: Consumer<LostReason>): Unit = combined.onLost(callback)
 
+    /** Makes the loss of any lease interrupt the calling thread. See [BlockingLease.interruptOnLoss]. */
+    public fun interruptOnLoss(): Unit = combined.interruptOnLoss()
+
     /** Calls [BlockingLease.check] on each lease. */
     @JvmOverloads
     public fun check(minRemaining: Duration = Duration.ZERO): Unit = combined.check(minRemaining)

@@ -38,6 +38,8 @@ private inline fun <T> runUnder(lease: Lease, body: () -> T): T {
     ENCLOSING.set(enter(lease.native))
     try {
         return body()
+    } catch (error: InterruptedException) {
+        throw if (lease.interrupts.hasInterruptedCaller) lease.lostError().apply { addSuppressed(error) } else error
     } finally {
         ENCLOSING.set(outer)
     }

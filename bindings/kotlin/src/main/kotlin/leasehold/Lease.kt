@@ -39,6 +39,8 @@ public open class Lease internal constructor(
     /** The individual leases, if this is a combined lease. */
     internal var parts: List<Lease> = emptyList()
 
+    internal val interrupts = LossInterrupts()
+
     private val end = CompletableDeferred<LeaseEvent>()
     private val isListening = AtomicBoolean()
     private val cleanup = Cleanup(name, native, shouldWarn = parent == null)
@@ -193,6 +195,12 @@ public open class Lease internal constructor(
         else -> lostReason?.code ?: "released"
     }
 
+    internal fun interruptOnLoss() {
+        interrupts.addCaller()
+        listenForLoss()
+        reportLoss()
+    }
+
     internal fun detachBlocking(): String = detachWith { handle.callBlocking(it, name) }
 
     internal fun releaseBlocking(): ReleaseStatus = releaseWith { it.awaitStatusBlocking(name) }
@@ -218,6 +226,7 @@ public open class Lease internal constructor(
 
     /** Reports the end of this lease and of its parts. */
     internal fun finish(status: ReleaseStatus, event: LeaseEvent = LeaseEvent.Released(status)) {
+        interrupts.stop()
         if (status != ReleaseStatus.RELEASED) {
             reportLoss()
         }
@@ -234,6 +243,8 @@ public open class Lease internal constructor(
     private fun details() = handle.callLocal(Protocol.describeLease(), name)
 
     private inline fun releaseWith(waitFor: (Operation) -> ReleaseStatus): ReleaseStatus {
+        interrupts.stop()
+        parts.forEach { it.interrupts.stop() }
         val operation = native.release()
         cleanup.shouldWarn = false
         val status = try {
@@ -279,7 +290,9 @@ public open class Lease internal constructor(
     }
 
     private fun reportLoss() {
-        lostReason?.let { end.complete(LeaseEvent.Lost(it)) }
+        val reason = lostReason ?: return
+        interrupts.interruptAll()
+        end.complete(LeaseEvent.Lost(reason))
     }
 
     private inline fun logFailure(what: String, action: () -> Unit) {
