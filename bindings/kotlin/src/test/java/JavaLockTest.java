@@ -16,6 +16,7 @@ import leasehold.InvalidInputException;
 import leasehold.JavaLock;
 import leasehold.LockLostException;
 import leasehold.LockOptions;
+import leasehold.LockTimeoutException;
 import leasehold.testing.TestStore;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -25,8 +26,7 @@ import org.junit.jupiter.api.Timeout;
 class JavaLockTest {
     private final TestStore store = new TestStore();
     private final BlockingClient client = store.client().blocking();
-    /** The adapter must ignore the lock's wait option. */
-    private final JavaLock lock = client.lock("a", new LockOptions().wait(Duration.ZERO)).asJavaLock();
+    private final JavaLock lock = client.lock("a").asJavaLock();
 
     @Test
     void isReentrantPerThread() throws Exception {
@@ -91,12 +91,49 @@ class JavaLockTest {
     void unlockAfterLossThrowsAndDoesNotAffectNextHolder() throws Exception {
         lock.lock();
         assertTrue(store.lose("a"));
-        assertFalse(lock.isHeldByCurrentThread());
         assertThrows(LockLostException.class, lock::lock);
+        assertFalse(lock.isHeldByCurrentThread());
         assertTrue(new Task<Boolean>(lock::tryLock).get());
         assertThrows(LockLostException.class, lock::unlock);
         assertThrows(IllegalMonitorStateException.class, lock::unlock);
         assertTrue(client.isLocked("a"));
+        client.close();
+    }
+
+    @Test
+    void threadThatSkipsUnlockAfterLossGetsNewLease() throws Exception {
+        lock.lock();
+        lock.lock();
+        long lostToken = lock.getLease().getFencingToken();
+        lock.getLease().interruptOnLoss();
+        store.lose("a");
+        assertFalse(lock.isHeldByCurrentThread());
+        assertTrue(lock.tryLock(1, HOURS));
+        assertTrue(lock.getLease().getFencingToken() > lostToken);
+        lock.unlock();
+        assertFalse(client.isLocked("a"));
+    }
+
+    @Test
+    void reentryAfterLossThrowsOnlyOnce() throws Exception {
+        lock.lock();
+        store.lose("a");
+        assertThrows(LockLostException.class, lock::tryLock);
+        assertTrue(lock.tryLock());
+        lock.unlock();
+        assertFalse(client.isLocked("a"));
+    }
+
+    @Test
+    void waitOptionLimitsOnlyTheMethodsWithoutTheirOwn() throws Exception {
+        JavaLock impatient = client.lock("a", new LockOptions().wait(Duration.ZERO)).asJavaLock();
+        lock.lock();
+        assertThrows(LockTimeoutException.class, impatient::lockInterruptibly);
+        assertThrows(LockTimeoutException.class, impatient::lock);
+        var timed = new Task<>(() -> impatient.tryLock(1, HOURS));
+        awaitWaiters(1);
+        lock.unlock();
+        assertTrue(timed.get());
         client.close();
     }
 

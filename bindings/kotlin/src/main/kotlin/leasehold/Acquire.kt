@@ -42,6 +42,13 @@ internal class Attempt<L : Any>(
 
     fun block(): L = checkNotNull(blockOrNull(take = Operation::takeGranted))
 
+    /** Returns null if the lock is still busy when the wait, if any, expires. */
+    fun blockUnlessBusy(): L? = try {
+        blockOrNull()
+    } catch (_: LockTimeoutException) {
+        null
+    }
+
     private inline fun execute(take: (Operation) -> LeaseHandle?, wrap: (LeaseHandle) -> L, waitFor: (Operation) -> Unit): L? {
         val traced = traceHook?.invoke(handle)
         val nested = (traced ?: handle).withEnclosingLeases()

@@ -2,8 +2,8 @@ package leasehold
 
 import java.util.concurrent.TimeUnit
 import java.util.concurrent.locks.Condition
-import kotlin.time.Duration
 import kotlin.time.Duration.Companion.nanoseconds
+import leasehold.internal.Operation
 
 /**
  * A distributed lock as a `java.util.concurrent.locks.Lock`, from [Lock.asJavaLock].
@@ -17,12 +17,18 @@ import kotlin.time.Duration.Companion.nanoseconds
  *     }
  *
  * Each thread holds its own lease. A thread can re-enter through the same `JavaLock` object, so share one as you would a
- * `ReentrantLock`. Re-entering after the lease was lost throws [LockLostException]. The lock's `wait` option is ignored,
- * because each method defines its own wait, up to a limit of 365 days. Store errors are thrown as [LockException]s.
+ * `ReentrantLock`. Store errors are thrown as [LockException]s.
+ *
+ * Re-entering after a loss throws [LockLostException]. Once the thread knows of the loss, from that exception or from
+ * [isHeldByCurrentThread], its next acquisition takes a new lease, whether or not it has unlocked.
+ *
+ * If a thread dies without unlocking, the lock stays held, and a warning is logged after a garbage collection.
  */
 public class JavaLock internal constructor(
     private val lock: Lock,
     private val holds: ThreadHolds = ThreadHolds(),
+    /** Is called after each acquisition and before each unlock. */
+    private val onUse: (Hold) -> Unit = {},
 ) : java.util.concurrent.locks.Lock {
     init {
         if (lock.spec.owner != null) {
@@ -37,29 +43,44 @@ public class JavaLock internal constructor(
      */
     public val lease: BlockingLease get() = BlockingLease(currentHold().lease)
 
-    /** Whether the current thread has acquired the lock, and its lease is still valid. */
-    public val isHeldByCurrentThread: Boolean get() = holds[lock.name]?.lease?.isHeld == true
+    /** Whether the current thread has acquired the lock, and its lease is still valid. If not, it need not [unlock]. */
+    public val isHeldByCurrentThread: Boolean get() = holds[lock.name]?.reportHeld() == true
 
-    /** Waits for the lock. An interrupt does not end the wait, and remains set. */
+    /**
+     * Waits for the lock. An interrupt does not end the wait, and remains set.
+     *
+     * @throws LockTimeoutException if the lock has a `wait` option, and it expires.
+     */
     override fun lock() {
-        acquire(Duration.INFINITE, interruptible = false)
+        acquire { lock.attempt().blockOrNull(interruptible = false, Operation::takeGranted) }
     }
 
-    /** Waits for the lock until the thread is interrupted. */
+    /**
+     * Waits for the lock until the thread is interrupted.
+     *
+     * @throws LockTimeoutException if the lock has a `wait` option, and it expires.
+     */
     @Throws(InterruptedException::class)
     override fun lockInterruptibly() {
-        acquire(Duration.INFINITE, interruptible = true)
+        checkInterrupt()
+        acquire { lock.attempt().block() }
     }
 
     /** Acquires the lock if it is free, and returns whether it did. */
-    override fun tryLock(): Boolean = acquire(Duration.ZERO, interruptible = false)
+    override fun tryLock(): Boolean = acquire { lock.attempt(tryOnly = true).blockOrNull(interruptible = false) }
 
-    /** Waits up to [time] for the lock, and returns whether it was acquired. */
+    /**
+     * Waits for the lock, and returns whether it was acquired.
+     *
+     * @param time the longest wait, which replaces the lock's `wait` option. It is limited to 365 days.
+     * @param unit the unit of [time].
+     */
     @Throws(InterruptedException::class)
-    override fun tryLock(time: Long, unit: TimeUnit): Boolean = try {
-        acquire(unit.toNanos(time).nanoseconds, interruptible = true)
-    } catch (_: LockTimeoutException) {
-        false
+    override fun tryLock(time: Long, unit: TimeUnit): Boolean {
+        checkInterrupt()
+        val wait = minOf(unit.toNanos(time).nanoseconds, MAX_WAIT)
+        val attempt = if (wait.isPositive()) lock.attempt(wait = wait.toText()) else lock.attempt(tryOnly = true)
+        return acquire { attempt.blockUnlessBusy() }
     }
 
     /**
@@ -70,12 +91,8 @@ public class JavaLock internal constructor(
      */
     override fun unlock() {
         val hold = currentHold()
-        if (--hold.count == 0L) {
-            holds.remove(lock.name)
-            hold.lease.closeBlocking()
-        } else if (hold.lease.lostReason != null) {
-            throw hold.lease.lostError()
-        }
+        onUse(hold)
+        hold.unlock()
     }
 
     /** Always throws `UnsupportedOperationException`. */
@@ -83,22 +100,12 @@ public class JavaLock internal constructor(
 
     override fun toString(): String = "<JavaLock ${quote(lock.name)}>"
 
-    private fun acquire(wait: Duration, interruptible: Boolean): Boolean {
-        if (interruptible) checkInterrupt()
-        holds[lock.name]?.let { hold ->
-            hold.lease.check()
-            hold.count++
-            return true
-        }
-        val attempt = if (wait.isPositive()) {
-            lock.attempt(wait = minOf(wait, MAX_WAIT).toText())
-        } else {
-            lock.attempt(tryOnly = true)
-        }
-        holds[lock.name] = Hold(attempt.blockOrNull(interruptible) ?: return false)
+    private inline fun acquire(newLease: () -> Lease?): Boolean {
+        val hold = holds[lock.name]?.takeIf { it.reenter() } ?: holds.add(newLease() ?: return false)
+        onUse(hold)
         return true
     }
 
-    private fun currentHold(): Hold = holds[lock.name]
+    private fun currentHold(): Hold = holds[lock.name]?.takeIf { it.isLocked }
         ?: throw IllegalMonitorStateException("the current thread has not acquired lock ${quote(lock.name)}")
 }

@@ -5,6 +5,7 @@ import java.util.logging.Filter
 import java.util.logging.Level
 import java.util.logging.LogRecord
 import java.util.logging.Logger
+import kotlin.concurrent.thread
 import kotlin.test.assertContains
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
@@ -40,6 +41,20 @@ internal class LogTest {
             records.any { "\"leaked\" is unreachable" in it.message }
         }
         assertFalse(records.any { "\"detached\" is unreachable" in it.message })
+    }
+
+    @Test
+    fun `the lease of a dead thread is reported as unreachable`() = Store.MEMORY.test { client ->
+        val lock = client.lock("orphan").asJavaLock()
+        thread {
+            lock.lock()
+            lock.lease.interruptOnLoss()
+        }.join()
+        eventually("the warning") {
+            System.gc()
+            records.any { "\"orphan\" is unreachable" in it.message }
+        }
+        assertFalse(lock.tryLock())
     }
 
     @Test
