@@ -18,6 +18,7 @@
     <micrometer.version>1.16.9</micrometer.version>
     <opentelemetry.version>1.68.0</opentelemetry.version>
     <slf4j.version>2.0.17</slf4j.version>
+    <spring.version>7.1.0</spring.version>
     <!-- Leaves no compiler process running after the build. -->
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
     <maven.compiler.release>17</maven.compiler.release>
@@ -83,6 +84,13 @@
         <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
       </exclusions>
     </dependency>
+    <!-- An application gets this with spring-integration-core. -->
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-tx</artifactId>
+      <version>${spring.version}</version>
+      <scope>provided</scope>
+    </dependency>
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-core</artifactId>
@@ -126,7 +134,13 @@
       <version>${slf4j.version}</version>
       <scope>test</scope>
     </dependency>
-    <!-- The fencing tests run against real database servers. -->
+    <!-- The tests of fencing and of transactions run against real database servers. -->
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-jdbc</artifactId>
+      <version>${spring.version}</version>
+      <scope>test</scope>
+    </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>

@@ -1,0 +1,168 @@
+package leasehold
+
+import java.util.UUID
+import java.util.concurrent.Callable
+import java.util.concurrent.Executors
+import kotlin.concurrent.thread
+import kotlin.concurrent.withLock
+import kotlin.test.assertEquals
+import kotlin.test.assertFailsWith
+import kotlin.test.assertFalse
+import kotlin.test.assertTrue
+import leasehold.spring.LeaseholdLockRegistry
+import leasehold.testing.TestStore
+import org.junit.jupiter.api.AfterEach
+import org.junit.jupiter.api.BeforeEach
+import org.junit.jupiter.api.Test
+import org.junit.jupiter.api.Timeout
+import org.springframework.jdbc.core.JdbcTemplate
+import org.springframework.jdbc.datasource.AbstractDataSource
+import org.springframework.jdbc.datasource.DataSourceTransactionManager
+import org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED
+import org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW
+import org.springframework.transaction.TransactionDefinition.PROPAGATION_SUPPORTS
+import org.springframework.transaction.support.TransactionSynchronization
+import org.springframework.transaction.support.TransactionSynchronizationManager
+import org.springframework.transaction.support.TransactionTemplate
+
+/** The registry's locks within Spring's transactions, on PostgreSQL. */
+@Timeout(120)
+internal class SpringTransactionTest {
+    private val store = TestStore()
+    private val client = store.client().blocking()
+    private val locks = LeaseholdLockRegistry(client)
+    private val lock = locks.obtain("a")
+
+    private val database = object : AbstractDataSource() {
+        override fun getConnection() = Database.POSTGRESQL.connect()
+
+        override fun getConnection(username: String?, password: String?) = connection
+    }
+    private val sql = JdbcTemplate(database)
+    private val table = "counter_${UUID.randomUUID().toString().take(8)}"
+
+    @BeforeEach
+    fun createTable() = sql.execute("CREATE TABLE $table AS SELECT 0 AS n")
+
+    @AfterEach
+    fun close() = client.close()
+
+    @Test
+    fun `no update is lost`() {
+        val pool = Executors.newFixedThreadPool(4)
+        pool.invokeAll(List(20) { Callable { transaction { lock.withLock(::increment) } } }).forEach { it.get() }
+        pool.shutdown()
+        assertEquals(20, count())
+    }
+
+    @Test
+    fun `the lock is held until the transaction commits or rolls back`() {
+        transaction {
+            lock.withLock {}
+            assertTrue(client.isLocked("a"))
+            assertFalse(lock.isHeldByCurrentThread)
+            assertFailsWith<IllegalMonitorStateException> { lock.unlock() }
+        }
+        assertFalse(client.isLocked("a"))
+        lock.lock()
+        assertFailsWith<ArithmeticException> {
+            transaction {
+                lock.unlock()
+                assertTrue(client.isLocked("a"))
+                throw ArithmeticException()
+            }
+        }
+        assertFalse(client.isLocked("a"))
+    }
+
+    @Test
+    fun `the thread locks again with the same lease, also in an inner transaction`() {
+        transaction {
+            val token = lock.withLock { lock.lease.fencingToken }
+            transaction(PROPAGATION_REQUIRES_NEW) {
+                assertTrue(locks.obtain("a").tryLock())
+                assertEquals(token, lock.lease.fencingToken)
+                lock.unlock()
+            }
+            assertTrue(client.isLocked("a"))
+        }
+        assertFalse(client.isLocked("a"))
+    }
+
+    @Test
+    fun `a lock that outlasts its transaction is released by unlock`() {
+        transaction { lock.lock() }
+        assertTrue(lock.isHeldByCurrentThread)
+        lock.unlock()
+        assertFalse(client.isLocked("a"))
+    }
+
+    @Test
+    fun `a loss after unlock fails the commit`() = assertLossRollsBack {
+        lock.withLock(::increment)
+        store.lose("a")
+    }
+
+    @Test
+    fun `a loss fails the commit even if the thread skips unlock and takes a new lease`() = assertLossRollsBack {
+        lock.lock()
+        increment()
+        store.lose("a")
+        assertFalse(lock.isHeldByCurrentThread)
+        lock.withLock(::increment)
+    }
+
+    @Test
+    fun `nothing is deferred without a transaction, after its completion, or if that is switched off`() {
+        fun isDeferred(): Boolean {
+            lock.withLock {}
+            return client.isLocked("a")
+        }
+        val results = mutableListOf<Boolean>()
+        transaction(PROPAGATION_SUPPORTS) { results += isDeferred() }
+        transaction {
+            TransactionSynchronizationManager.registerSynchronization(object : TransactionSynchronization {
+                override fun afterCompletion(status: Int) {
+                    results += isDeferred()
+                }
+            })
+        }
+        locks.isReleaseDeferred = false
+        transaction { results += isDeferred() }
+        assertEquals(listOf(false, false, false), results)
+    }
+
+    /** JTA does this after a transaction's timeout. */
+    @Test
+    fun `another thread can complete the transaction`() {
+        transaction {
+            lock.withLock {}
+            val callbacks = TransactionSynchronizationManager.getSynchronizations()
+            TransactionSynchronizationManager.clearSynchronization()
+            TransactionSynchronizationManager.initSynchronization()
+            thread { callbacks.forEach { it.afterCompletion(TransactionSynchronization.STATUS_ROLLED_BACK) } }.join()
+            assertFalse(client.isLocked("a"))
+        }
+        lock.withLock { assertTrue(client.isLocked("a")) }
+    }
+
+    private fun assertLossRollsBack(body: () -> Unit) {
+        assertFailsWith<LockLostException> { transaction(body = body) }
+        assertEquals(0, count())
+        transaction { lock.withLock(::increment) }
+        assertEquals(1, count())
+        assertFalse(client.isLocked("a"))
+    }
+
+    private fun transaction(propagation: Int = PROPAGATION_REQUIRED, body: () -> Unit) {
+        val template = TransactionTemplate(DataSourceTransactionManager(database))
+        template.propagationBehavior = propagation
+        template.executeWithoutResult { body() }
+    }
+
+    private fun count() = checkNotNull(sql.queryForObject("SELECT n FROM $table", Int::class.java))
+
+    private fun increment() {
+        sql.update("UPDATE $table SET n = ?", count() + 1)
+    }
+}
