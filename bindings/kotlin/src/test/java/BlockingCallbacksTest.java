@@ -74,7 +74,7 @@ class BlockingCallbacksTest {
             .compensate(task -> undone.add(task.result("reserve", Codec.jsonString())));
         BlockingSagaStep<String> charge = BlockingSagaStep.<String>of("charge", task -> Thread.sleep(LONG.toMillis()))
             .timeout(Duration.ofMillis(200))
-            .retry(new SagaRetry(1));
+            .retry(new SagaRetry().maxAttempts(1));
         SagaStatus status = client.saga("s", Codec.jsonString(), List.of(reserve, charge)).run("x", "sku");
         assertEquals(SagaState.COMPENSATED, status.getState());
         assertEquals(List.of("sku!"), undone);
@@ -84,7 +84,7 @@ class BlockingCallbacksTest {
     @Test
     void anInstanceIsListedUntilItIsClosed() throws Exception {
         BlockingService service = client.service("s");
-        try (BlockingRegistration registration = service.register("a")) {
+        try (BlockingRegistration registration = service.register(new RegistrationOptions().id("a"))) {
             registration.setMetadata(Map.of("k", "v"));
             assertEquals(Map.of("k", "v"), Records.getMetadataMap(service.watch().next().get(0)));
         }
@@ -93,7 +93,7 @@ class BlockingCallbacksTest {
 
     @Test
     void aLimiterAndABatcherRejectASecondCall() throws Exception {
-        BlockingRateLimiter limiter = client.rateLimiter("r", 1, LONG);
+        BlockingRateLimiter limiter = client.rateLimiter("r", new RateLimiterOptions(1, LONG));
         limiter.acquire();
         assertFalse(limiter.tryAcquire().getAllowed());
         BlockingBatcher batcher = client.batcher();

@@ -1,5 +1,6 @@
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import leasehold.ClientOptions;
 import leasehold.Credentials;
 import leasehold.CredentialsProvider;
 import leasehold.Leasehold;
@@ -11,6 +12,6 @@ class JavaCredentialsTest {
     @Test
     void aStoreWithoutCredentialsRejectsAProvider() {
         var provider = CredentialsProvider.blocking(() -> new Credentials("token"));
-        assertThrows(UnsupportedException.class, () -> Leasehold.connect("memory://", provider));
+        assertThrows(UnsupportedException.class, () -> Leasehold.connect("memory://", new ClientOptions().credentials(provider)));
     }
 }

@@ -4,6 +4,7 @@ import java.time.Duration
 import java.util.concurrent.Callable
 
 /** Immutable cache options for the blocking API: `new CacheOptions(Duration.ofMinutes(5))`. See [Client.cache]. */
+@CheckReturnValue
 public class CacheOptions private constructor(private val values: Values) {
     /** Creates options under which a value is fresh for [ttl]. */
     public constructor(ttl: Duration) : this(Values(ttl.toText()))

@@ -139,15 +139,8 @@ public class BlockingClient internal constructor(
         BlockingBatcher(client.batcher(size, flushInterval?.toKotlinDuration()))
 
     /** Creates a rate limiter. See [Client.rateLimiter]. */
-    @JvmOverloads
-    public fun rateLimiter(
-        name: String,
-        limit: Long,
-        window: Duration,
-        algorithm: RateAlgorithm? = null,
-        burst: Long? = null,
-        failOpen: Boolean = false,
-    ): BlockingRateLimiter = BlockingRateLimiter(client.rateLimiter(name, limit, window.toKotlinDuration(), algorithm, burst, failOpen))
+    public fun rateLimiter(name: String, options: RateLimiterOptions): BlockingRateLimiter =
+        BlockingRateLimiter(options.open(client, name))
 
     /**
      * Runs [body] on a schedule on this thread, until it is interrupted or the client is closed. A run that loses its lease
@@ -180,10 +173,9 @@ public class BlockingClient internal constructor(
         name: String,
         codec: Codec<I>,
         steps: List<BlockingSagaStep<I>>,
-        ttl: Duration? = null,
-        retention: Duration? = null,
+        options: SagaOptions = SagaOptions(),
     ): BlockingSaga<I> =
-        BlockingSaga(Saga(client, name, steps.map { it.step }, codec, ttl?.toKotlinDuration(), retention?.toKotlinDuration()))
+        BlockingSaga(Saga(client, name, steps.map { it.step }, codec, options.ttl?.toKotlinDuration(), options.retention?.toKotlinDuration()))
 
     /** Returns the registry of a service's instances. */
     public fun service(name: String): BlockingService = BlockingService(client.service(name))

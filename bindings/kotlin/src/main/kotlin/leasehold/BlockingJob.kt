@@ -7,6 +7,7 @@ import kotlinx.coroutines.isActive
 import kotlinx.coroutines.launch
 
 /** An immutable schedule and its options, for the blocking API: `JobOptions.cron("0 2 * * *")`. See [Client.scheduled]. */
+@CheckReturnValue
 public class JobOptions private constructor(private val values: Values) {
     private data class Values(
         val cron: String? = null,

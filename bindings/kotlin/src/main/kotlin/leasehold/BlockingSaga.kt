@@ -4,9 +4,27 @@ import java.time.Duration
 import java.util.function.Function
 
 /**
+ * Immutable saga options for the blocking API. Each method returns a changed copy.
+ *
+ *     SagaOptions options = new SagaOptions().retention(Duration.ofDays(7));
+ */
+@CheckReturnValue
+public class SagaOptions private constructor(internal val ttl: Duration?, internal val retention: Duration?) {
+    /** Creates the default options. */
+    public constructor() : this(null, null)
+
+    /** Sets the ttl of the saga's leases. The default is 30 s. */
+    public fun ttl(ttl: Duration): SagaOptions = SagaOptions(ttl, retention)
+
+    /** Sets how long a completed or compensated saga is kept. The default is 24 hours. */
+    public fun retention(retention: Duration): SagaOptions = SagaOptions(ttl, retention)
+}
+
+/**
  * An immutable step for the blocking API. See [sagaStep] for its options. Its functions run on the thread that runs the
  * saga, and are interrupted if they time out or lose a lease.
  */
+@CheckReturnValue
 public class BlockingSagaStep<I> private constructor(internal val step: SagaStep<I>) {
     /** Sets the function that undoes the action. It must succeed if there is nothing to undo. */
     public fun compensate(compensation: TaskCallback<SagaTask<I>>): BlockingSagaStep<I> =

@@ -2,6 +2,38 @@ package leasehold
 
 import java.time.Duration
 
+/**
+ * The immutable options of a service's instance, for the blocking API. Each method returns a changed copy.
+ *
+ *     RegistrationOptions options = new RegistrationOptions().id("api-1").metadata(Map.of("address", "10.0.0.7"));
+ */
+@CheckReturnValue
+public class RegistrationOptions private constructor(private val values: Values) {
+    /** Creates the default options. */
+    public constructor() : this(Values())
+
+    private data class Values(
+        val id: String? = null,
+        val metadata: Map<String, String> = emptyMap(),
+        val ttl: String? = null,
+        val wait: String? = null,
+    )
+
+    /** Sets the instance's id, without a slash. The default is random. */
+    public fun id(id: String): RegistrationOptions = RegistrationOptions(values.copy(id = id))
+
+    /** Sets what the instance publishes, such as its address. */
+    public fun metadata(metadata: Map<String, String>): RegistrationOptions = RegistrationOptions(values.copy(metadata = metadata.toMap()))
+
+    /** Sets how long an instance that has crashed stays listed. The default is 30 s. */
+    public fun ttl(ttl: Duration): RegistrationOptions = RegistrationOptions(values.copy(ttl = ttl.toText()))
+
+    /** Sets how long to wait if another instance has the same id. The default is unlimited. */
+    public fun wait(wait: Duration): RegistrationOptions = RegistrationOptions(values.copy(wait = wait.toWaitText()))
+
+    internal fun attempt(service: Service): Attempt<Registration> = with(values) { service.attempt(id, metadata, ttl, wait) }
+}
+
 /** The blocking API of a [Service]. */
 public class BlockingService internal constructor(private val service: Service) {
     /** The service's name. */
@@ -10,12 +42,8 @@ public class BlockingService internal constructor(private val service: Service) 
     /** Registers an instance. Use the result in try-with-resources. See [Service.register]. */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun register(
-        id: String? = null,
-        metadata: Map<String, String> = emptyMap(),
-        ttl: Duration? = null,
-        wait: Duration? = null,
-    ): BlockingRegistration = BlockingRegistration(service.attempt(id, metadata, ttl?.toText(), wait?.toWaitText()).block())
+    public fun register(options: RegistrationOptions = RegistrationOptions()): BlockingRegistration =
+        BlockingRegistration(options.attempt(service).block())
 
     /** Returns the live instances, sorted by id. */
     @Throws(InterruptedException::class)

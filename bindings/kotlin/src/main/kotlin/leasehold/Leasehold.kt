@@ -30,8 +30,7 @@ public object Leasehold {
      * @throws InvalidInputException if the URL is invalid.
      * @throws UnsupportedException if this build does not include the store, or the store cannot use [credentials].
      */
-    @JvmStatic
-    @JvmOverloads
+    @JvmSynthetic
     public fun connect(
         url: String? = defaultUrl(),
         deadlockSearchDepth: Int? = null,
@@ -46,9 +45,17 @@ public object Leasehold {
         return Client(if (credentials == null) rootHandle.open(connect) else openWithCredentials(connect, credentials))
     }
 
-    /** Creates a client with [credentials] and no other options, for Java. */
+    /** Creates a client of the default store, for Java. */
     @JvmStatic
-    public fun connect(url: String?, credentials: CredentialsProvider): Client = connect(url, retry = null, credentials = credentials)
+    public fun connect(): Client = connect(defaultUrl())
+
+    /** Creates a client of the store at [url] with the default options, for Java. */
+    @JvmStatic
+    public fun connect(url: String?): Client = connect(url, ClientOptions())
+
+    /** Creates a client of the store at [url] with [options], for Java. */
+    @JvmStatic
+    public fun connect(url: String?, options: ClientOptions): Client = options.connect(url)
 
     /**
      * Returns the URL that [connect] uses by default, so that Java can combine it with other arguments.

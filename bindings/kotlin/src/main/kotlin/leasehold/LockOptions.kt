@@ -6,6 +6,7 @@ import java.time.Duration
  * Immutable lock options for the blocking API: `new LockOptions().ttl(Duration.ofSeconds(5))`. See [Client.lock] for their
  * ranges. An option that is not set has its default, or the value from a manager's configuration.
  */
+@CheckReturnValue
 public class LockOptions private constructor(private val spec: LockSpec) {
     public constructor() : this(LockSpec("", OptionsSpec()))
 

@@ -13,11 +13,23 @@ public open class PermanentFailure @JvmOverloads constructor(message: String, ca
  * @property initialDelay the delay before the first retry, which then doubles. The default is 100 ms.
  * @property maxDelay the longest delay between retries. The default is 10 s.
  */
-public data class SagaRetry @JvmOverloads constructor(
+public data class SagaRetry(
     val maxAttempts: Int? = null,
     val initialDelay: java.time.Duration? = null,
     val maxDelay: java.time.Duration? = null,
-)
+) {
+    /** Returns a copy with this [maxAttempts], for Java. */
+    @CheckReturnValue
+    public fun maxAttempts(maxAttempts: Int): SagaRetry = copy(maxAttempts = maxAttempts)
+
+    /** Returns a copy with this [initialDelay], for Java. */
+    @CheckReturnValue
+    public fun initialDelay(initialDelay: java.time.Duration): SagaRetry = copy(initialDelay = initialDelay)
+
+    /** Returns a copy with this [maxDelay], for Java. */
+    @CheckReturnValue
+    public fun maxDelay(maxDelay: java.time.Duration): SagaRetry = copy(maxDelay = maxDelay)
+}
 
 internal fun SagaRetry.toSpec() = SagaRetrySpec(initialDelay?.toText(), maxAttempts, maxDelay?.toText())
 

@@ -50,6 +50,6 @@ class CredentialsTest {
 
     private fun connectWithFailingProvider(): Pair<Client, WeakReference<CredentialsProvider>> {
         val provider = CredentialsProvider.blocking { error("canary") }
-        return Leasehold.connect(Store.REDIS.url(), provider) to WeakReference(provider)
+        return Leasehold.connect(Store.REDIS.url(), credentials = provider) to WeakReference(provider)
     }
 }
