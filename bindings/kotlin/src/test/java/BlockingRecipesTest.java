@@ -110,7 +110,7 @@ class BlockingRecipesTest {
 
     @Test
     void partiesEnterAndLeaveBarrierTogether() throws Exception {
-        BlockingDoubleBarrier barrier = client.doubleBarrier("b", 2, new LockOptions().ttl(LONG));
+        BlockingDoubleBarrier barrier = client.doubleBarrier("b", 2, LONG);
         var otherParty = CompletableFuture.supplyAsync(() -> {
             try {
                 return other.doubleBarrier("b", 2).withBarrier(LONG, guard -> guard.getFencingToken());
@@ -139,12 +139,11 @@ class BlockingRecipesTest {
         try (BlockingLease held = other.acquire("b"); BlockingLease reader = other.acquire("c", new LockOptions().shared())) {
             List<TryAcquireResult> results = client.tryAcquireEach(List.of(
                     client.lock("a"), client.lock("b"), client.lock("c", new LockOptions().permits(1, 2))));
-            try (BlockingLease lease = results.get(0).getLease()) {
-                assertNotNull(lease);
+            try (BlockingLease lease = results.get(0).getLease().orElseThrow()) {
                 assertNull(results.get(0).getError());
                 assertTrue(lease.isHeld() && held.isHeld() && reader.isHeld());
             }
-            assertNull(results.get(1).getLease());
+            assertTrue(results.get(1).getLease().isEmpty());
             assertNull(results.get(1).getError());
             assertInstanceOf(InvalidInputException.class, results.get(2).getError());
         }

@@ -77,13 +77,14 @@ internal class Attempt<L : Any>(
  */
 internal suspend fun <T> runWithLease(lease: Lease, checkRelease: Boolean = true, block: suspend CoroutineScope.() -> T): T {
     val result = try {
-        withContext(contextUnder(lease)) {
+        val value = withContext(contextUnder(lease)) {
             // The callback also keeps this coroutine reachable while it is suspended.
             lease.onLost {
                 cancel(CancellationException("the lease of lock ${quote(lease.name)} was lost", lease.lostError()))
             }
             block()
         }
+        requireFinished(lease.name, value)
     } catch (error: Throwable) {
         withContext(NonCancellable) {
             try {

@@ -9,6 +9,7 @@ public class BlockingBatcher internal constructor(private val batcher: Batcher) 
     public fun acquire(lock: Lock): BlockingLease = BlockingLease(batcher.attempt(lock).block())
 
     /** Tries [lock] as part of the next batch, and returns an empty result if it is busy. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryAcquire(lock: Lock): Optional<BlockingLease> =
         Optional.ofNullable(batcher.attempt(lock, tryOnly = true).blockOrNull()?.let(::BlockingLease))

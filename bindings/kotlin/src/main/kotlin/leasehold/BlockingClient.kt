@@ -44,14 +44,29 @@ public class BlockingClient internal constructor(
         BlockingLease(lock(name, options).attempt().block())
 
     /**
-     * Acquires a lock if it is free, and returns an empty result if it is busy.
+     * Acquires a lock, and returns an empty result if it is busy. It waits only if [options] have a `wait`.
+     *
+     *     Optional<BlockingLease> attempt = client.tryAcquire("report");
+     *     if (attempt.isPresent()) {
+     *         try (BlockingLease lease = attempt.get()) {
+     *             save(row, lease.getFencingToken());
+     *         }
+     *     }
      *
      * The result is never null, because try-with-resources accepts null and would run its body without the lock.
+     *
+     * @param name 1 to 1,024 bytes of UTF-8.
+     * @param options the ttl, the wait and the other options.
+     * @throws StoreUnavailableException if the store does not respond, which never counts as busy.
      */
     @JvmOverloads
+    @CheckReturnValue
     @Throws(InterruptedException::class)
-    public fun tryAcquire(name: String, options: LockOptions = LockOptions()): Optional<BlockingLease> =
-        Optional.ofNullable(lock(name, options).attempt(tryOnly = true).blockOrNull()?.let(::BlockingLease))
+    public fun tryAcquire(name: String, options: LockOptions = LockOptions()): Optional<BlockingLease> {
+        val lock = lock(name, options)
+        val lease = lock.attempt(tryOnly = lock.spec.options.wait == null).blockUnlessBusy()
+        return Optional.ofNullable(lease?.let(::BlockingLease))
+    }
 
     /** Acquires a lock without blocking. Cancelling the future, or its `orTimeout`, cancels the attempt. */
     @JvmOverloads
@@ -90,15 +105,17 @@ public class BlockingClient internal constructor(
         BlockingMultiLease(MultiLockSpec(handle, locks).all(wait?.toWaitText()).block())
 
     /** Acquires all locks if they are free, and returns an empty result otherwise. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryAcquireAll(locks: Iterable<Lock>): Optional<BlockingMultiLease> =
         Optional.ofNullable(MultiLockSpec(handle, locks).all(tryOnly = true).blockOrNull()?.let(::BlockingMultiLease))
 
     /** Tries each lock independently, in one request. See [Client.tryAcquireEach]. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryAcquireEach(locks: Iterable<Lock>): List<TryAcquireResult> =
         MultiLockSpec(handle, locks).each().block().map {
-            TryAcquireResult(it.getOrNull()?.let(::BlockingLease), it.exceptionOrNull() as LockException?)
+            TryAcquireResult(Optional.ofNullable(it.getOrNull()?.let(::BlockingLease)), it.exceptionOrNull() as LockException?)
         }
 
     /** Acquires all locks or none, without blocking. See [acquireAsync]. */
@@ -121,17 +138,17 @@ public class BlockingClient internal constructor(
     /** Creates a leader election. See [Client.election]. */
     @JvmOverloads
     public fun election(name: String, options: LockOptions = LockOptions()): BlockingElection =
-        BlockingElection(Election(handle, options.toSpec(name)))
+        BlockingElection(Election(handle, options.toSpecWithoutMode(name, "an election has one leader")))
 
     /** Creates a latch. See [Client.countDownLatch]. */
     @JvmOverloads
     public fun countDownLatch(name: String, count: Long, retention: Duration? = null): BlockingCountDownLatch =
         BlockingCountDownLatch(client.countDownLatch(name, count, retention?.toKotlinDuration()))
 
-    /** Creates a double barrier, using only the ttl and the note of [options]. See [Client.doubleBarrier]. */
+    /** Creates a double barrier. See [Client.doubleBarrier]. */
     @JvmOverloads
-    public fun doubleBarrier(name: String, parties: Int, options: LockOptions = LockOptions()): BlockingDoubleBarrier =
-        BlockingDoubleBarrier(DoubleBarrier(handle, options.toSpec(name), parties))
+    public fun doubleBarrier(name: String, parties: Int, ttl: Duration? = null, note: String? = null): BlockingDoubleBarrier =
+        BlockingDoubleBarrier(client.doubleBarrier(name, parties, ttl?.toKotlinDuration(), note))
 
     /** Creates a batcher. See [Client.batcher]. */
     @JvmOverloads

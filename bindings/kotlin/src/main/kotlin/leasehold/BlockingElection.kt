@@ -17,12 +17,14 @@ public class BlockingElection internal constructor(private val election: Electio
     public fun campaign(value: String = ""): BlockingLeadership = campaign(encodeValue(value))
 
     /** Becomes the leader if there is none, and returns an empty result otherwise. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryCampaign(value: ByteArray): Optional<BlockingLeadership> =
         Optional.ofNullable(election.attempt(value, tryOnly = true).blockOrNull()?.let(::BlockingLeadership))
 
     /** Becomes the leader if there is none, and publishes [value] as UTF-8. */
     @JvmOverloads
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryCampaign(value: String = ""): Optional<BlockingLeadership> = tryCampaign(encodeValue(value))
 

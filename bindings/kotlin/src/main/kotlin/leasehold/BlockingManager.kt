@@ -16,18 +16,20 @@ public class BlockingManager internal constructor(
 
     /** Creates a read-write lock. */
     @JvmOverloads
-    public fun rwlock(name: String, options: LockOptions = LockOptions()): RwLock = manager.rwlock(options.toSpec(name))
+    public fun rwlock(name: String, options: LockOptions = LockOptions()): RwLock =
+        manager.rwlock(options.toSpecWithoutMode(name, "call read() or write() on the result"))
 
     /** Creates a semaphore with the configured capacity. */
     @JvmOverloads
     public fun semaphore(name: String, options: LockOptions = LockOptions()): Semaphore =
-        manager.semaphore(options.toSpec(name))
+        manager.semaphore(options.toSpecWithoutMode(name, "call permits(count) on the result"))
 
     /** Acquires [lock]. Use the lease in try-with-resources. */
     @Throws(InterruptedException::class)
     public fun acquire(lock: Lock): BlockingLease = BlockingLease(lock.attempt().block())
 
     /** Acquires [lock] if it is free, and returns an empty result if it is busy. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryAcquire(lock: Lock): Optional<BlockingLease> =
         Optional.ofNullable(lock.attempt(tryOnly = true).blockOrNull()?.let(::BlockingLease))

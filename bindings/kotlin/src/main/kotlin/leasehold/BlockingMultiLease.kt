@@ -1,12 +1,13 @@
 package leasehold
 
 import java.time.Duration
+import java.util.Optional
 import java.util.function.Consumer
 
-/** The result for one lock of [BlockingClient.tryAcquireEach]. If both properties are null, the lock is busy. */
+/** The result for one lock of [BlockingClient.tryAcquireEach]. If it has neither a lease nor an error, the lock is busy. */
 public class TryAcquireResult internal constructor(
-    /** The lease, if the lock was acquired. */
-    public val lease: BlockingLease?,
+    /** The lease, if the lock was acquired. It is never null, which try-with-resources would accept. */
+    public val lease: Optional<BlockingLease>,
     /** The error, if the attempt failed. */
     public val error: LockException?,
 )

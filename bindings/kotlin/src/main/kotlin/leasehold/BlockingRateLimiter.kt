@@ -41,6 +41,7 @@ public class BlockingRateLimiter internal constructor(private val limiter: RateL
 
     /** Takes [weight] permits if they are all available, without waiting. */
     @JvmOverloads
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryAcquire(weight: Long = 1): RateDecision = limiter.handle.callBlocking(Protocol.rateLimiterTryAcquire(weight), name)
 

@@ -9,10 +9,13 @@ import leasehold.internal.Handle
 /**
  * A user and password. [toString] hides both.
  *
- * @property password the password or access token.
  * @property username the user, or null for the one in the store's URL.
+ * @property password the password or access token.
  */
-public class Credentials @JvmOverloads constructor(public val password: String, public val username: String? = null) {
+public class Credentials(public val username: String?, public val password: String) {
+    /** Creates credentials for the user in the store's URL. */
+    public constructor(password: String) : this(null, password)
+
     override fun toString(): String = "Credentials(***)"
 }
 

@@ -37,7 +37,7 @@ private inline fun <T> runUnder(lease: Lease, body: () -> T): T {
     val outer = ENCLOSING.get()
     ENCLOSING.set(enter(lease.native))
     try {
-        return body()
+        return requireFinished(lease.name, body())
     } catch (error: InterruptedException) {
         throw if (lease.interrupts.hasInterruptedCaller) lease.lostError().apply { addSuppressed(error) } else error
     } finally {

@@ -67,6 +67,7 @@ public class JavaLock internal constructor(
     }
 
     /** Acquires the lock if it is free, and returns whether it did. */
+    @CheckReturnValue
     override fun tryLock(): Boolean = acquire { lock.attempt(tryOnly = true).blockOrNull(interruptible = false) }
 
     /**
@@ -75,6 +76,7 @@ public class JavaLock internal constructor(
      * @param time the longest wait, which replaces the lock's `wait` option. It is limited to 365 days.
      * @param unit the unit of [time].
      */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     override fun tryLock(time: Long, unit: TimeUnit): Boolean {
         checkInterrupt()

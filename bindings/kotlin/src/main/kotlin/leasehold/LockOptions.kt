@@ -55,5 +55,13 @@ public class LockOptions private constructor(private val spec: LockSpec) {
 
     internal fun toSpec(name: String): LockSpec = spec.copy(name = name)
 
+    /** For a caller that chooses the mode itself, and would otherwise ignore this one. */
+    internal fun toSpecWithoutMode(name: String, advice: String): LockSpec {
+        if (spec != spec.withMode()) {
+            throw invalidInput("the options of ${quote(name)} must not have shared() or permits(): $advice")
+        }
+        return toSpec(name)
+    }
+
     private fun withOptions(options: OptionsSpec) = LockOptions(spec.copy(options = options))
 }

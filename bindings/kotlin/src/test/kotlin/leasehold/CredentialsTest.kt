@@ -20,7 +20,7 @@ class CredentialsTest {
         val password = AtomicReference("first")
         val client = Leasehold.connect(Store.REDIS.url()) {
             yield()
-            Credentials(password.get(), "rotated")
+            Credentials("rotated", password.get())
         }
         client.blocking().use { blocking ->
             blocking.acquire("kept").use { kept ->

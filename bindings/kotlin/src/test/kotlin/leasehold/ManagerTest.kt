@@ -178,8 +178,9 @@ internal class ManagerTest {
                 assertTrue(manager.resize(semaphore, 4) > 0)
                 manager.tryAcquire(semaphore.permits()).orElseThrow().close()
             }
-            // The write lock is exclusive even if the options specify shared mode.
-            val prices = manager.rwlock("prices", LockOptions().shared())
+            assertFailsWith<InvalidInputException> { manager.rwlock("prices", LockOptions().shared()) }
+            assertFailsWith<InvalidInputException> { manager.semaphore("workers", LockOptions().permits(2, 3)) }
+            val prices = manager.rwlock("prices")
             manager.acquire(prices.write()).use { assertTrue(manager.tryAcquire(prices.read()).isEmpty) }
             assertTrue(!manager.isLocked("a"))
             assertNull(manager.forceRelease("a", "none"))

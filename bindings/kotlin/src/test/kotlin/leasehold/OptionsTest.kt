@@ -47,13 +47,12 @@ internal class OptionsTest {
 
     @Test
     fun `maxQueue rejects a waiter when the queue is full`() = Store.MEMORY.test { client ->
-        val next = client.withLock("a") {
-            client.blocking().acquireAsync("a").also {
-                awaitWaiters(client, "a")
-                assertFailsWith<QueueFullException> { client.lock("a", maxQueue = 1).acquire() }
-                assertFailsWith<QueueFullException> { client.blocking().acquire("a", LockOptions().maxQueue(1)) }
-            }
-        }
+        val held = client.lock("a").acquire()
+        val next = client.blocking().acquireAsync("a")
+        awaitWaiters(client, "a")
+        assertFailsWith<QueueFullException> { client.lock("a", maxQueue = 1).acquire() }
+        assertFailsWith<QueueFullException> { client.blocking().acquire("a", LockOptions().maxQueue(1)) }
+        held.release()
         next.join().close()
     }
 
