@@ -60,7 +60,9 @@ extension LeaseState {
         case .failure(is CancellationError) where lostReason != nil && !Task.isCancelled:
             throw lostError()
         default:
-            return try result.get()
+            let value = try result.get()
+            try requireFinished(value, lock: name)
+            return value
         }
     }
 }

@@ -5,15 +5,15 @@ import XCTest
 final class CloseTests: XCTestCase {
     func testRunningWorkMayTakeNestedLocksButOtherCallsAreRejected() async throws {
         let client = try Client(url: "memory://")
-        let closed = try await client.withLock("a") { lease in
+        var closed: Task<Bool, any Error>?
+        try await client.withLock("a") { lease in
             // A detached task is outside of this body.
-            let closed = Task.detached { try await client.close(timeout: hangTimeout) }
+            closed = Task.detached { try await client.close(timeout: hangTimeout) }
             let waiter = await Task.detached { _ = try await client.lock("a").acquire() }.result
             XCTAssertThrowsError(try waiter.get()) { XCTAssertEqual(($0 as? LockError)?.code, .shutDown) }
             try await client.withLock("nested") { _ in XCTAssertTrue(lease.isHeld) }
-            return closed
         }
-        try expect(await closed.value, true)
+        try expect(await closed?.value, true)
     }
 
     func testTheCallersOwnLeaseIsNotWaitedFor() async throws {
