@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.Writer;
 import java.net.http.HttpResponse;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -13,6 +14,8 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.FutureTask;
 import java.util.stream.LongStream;
 import leasehold.BlockingClient;
 import leasehold.BlockingLease;
@@ -105,21 +108,38 @@ class TwoInstancesIT {
         await().atMost(HANG_TIMEOUT).until(() -> Files.readAllLines(reports).size() == 2);
     }
 
-    /** Runs last, because it stops an instance. */
+    /** Runs last, because it stops an instance. One request holds a lock when SIGTERM arrives, and another waits for one. */
     @Test
     @Order(Integer.MAX_VALUE)
-    void requestInFlightCompletesDuringShutdown() throws Exception {
+    void requestsInFlightCompleteDuringShutdown() throws Exception {
         Instance instance = instances.get(1);
-        CompletableFuture<HttpResponse<String>> response;
-        try (BlockingLease held = client.acquire("account:4")) {
-            response = instance.post("/accounts/4/deposits?amount=5&waitSeconds=120");
-            awaitWaiters(held, 1, List.of(response));
-            instance.process.destroy();
-            instance.awaitLog("Commencing graceful shutdown");
+        // A named pipe pauses the request while it reads its balance, which it does under the lock.
+        Path balance = directory.resolve("account-4.txt");
+        assertEquals(0, new ProcessBuilder("mkfifo", balance.toString()).start().waitFor());
+        var holder = instance.post("/accounts/4/deposits?amount=5");
+        try (Writer pipe = openOnceRead(balance)) {
+            CompletableFuture<HttpResponse<String>> waiter;
+            try (BlockingLease held = client.acquire("account:5")) {
+                waiter = instance.post("/accounts/5/deposits?amount=7&waitSeconds=120");
+                awaitWaiters(held, 1, List.of(waiter));
+                instance.process.destroy();
+                instance.awaitLog("Commencing graceful shutdown");
+            }
+            assertEquals(7, receipt(waiter).balance());
+            assertTrue(client.isLocked("account:4"));
+            Files.delete(balance);
+            pipe.write("10");
         }
-        assertEquals(5, receipt(response).balance());
+        assertEquals(15, receipt(holder).balance());
         instance.process.waitFor();
-        assertFalse(client.isLocked("account:4"));
+        assertEquals(List.of(), client.list("account:"));
+    }
+
+    /** Opening a named pipe blocks until it has a reader, and cannot be interrupted. */
+    private static Writer openOnceRead(Path pipe) throws Exception {
+        var writer = new FutureTask<>(() -> Files.newBufferedWriter(pipe));
+        ForkJoinPool.commonPool().execute(writer);
+        return writer.get();
     }
 
     private static void awaitWaiters(BlockingLease held, int count, List<CompletableFuture<HttpResponse<String>>> responses) {
