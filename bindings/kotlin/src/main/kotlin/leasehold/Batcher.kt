@@ -6,6 +6,11 @@ import leasehold.internal.Handle
 /**
  * Sends the acquires of concurrent callers as one request, from [Client.batcher]. It does not need to be closed. A lock that
  * has an owner or is not fair is acquired without batching.
+ *
+ *     val batcher = client.batcher()
+ *     coroutineScope {
+ *         for (id in 1..100) launch { batcher.withLock(client.lock("order:$id")) { compute() } }
+ *     }
  */
 public class Batcher internal constructor(private val client: Handle, spec: Spec) {
     private val handle = client.open(spec)
@@ -14,6 +19,7 @@ public class Batcher internal constructor(private val client: Handle, spec: Spec
      * Acquires [lock] as part of the next batch, and otherwise like [Lock.acquire].
      *
      * @throws InvalidInputException if the lock belongs to another client.
+     * @throws LockTimeoutException if the wait expires.
      */
     public suspend fun acquire(lock: Lock): Lease = attempt(lock).await()
 

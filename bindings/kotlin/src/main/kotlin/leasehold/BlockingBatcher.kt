@@ -2,7 +2,14 @@ package leasehold
 
 import java.util.Optional
 
-/** The blocking API of a [Batcher]. */
+/**
+ * The blocking API of a [Batcher].
+ *
+ *     BlockingBatcher batcher = client.batcher();
+ *     try (BlockingLease lease = batcher.acquire(client.lock("order:1"))) {
+ *         save(row, lease.getFencingToken());
+ *     }
+ */
 public class BlockingBatcher internal constructor(private val batcher: Batcher) {
     /** Acquires [lock] as part of the next batch. Use the lease in try-with-resources. */
     @Throws(InterruptedException::class)

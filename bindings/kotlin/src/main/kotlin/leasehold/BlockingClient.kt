@@ -29,14 +29,26 @@ public class BlockingClient internal constructor(
     /** The store's URL without credentials. */
     public val url: String get() = client.url
 
-    /** Creates a lock for [acquireAll], [AdaptiveTtl.wrap] or [Lock.asJavaLock], without contacting the store. */
+    /**
+     * Creates a lock for [acquireAll], [AdaptiveTtl.wrap] or [Lock.asJavaLock], without contacting the store.
+     *
+     *     JavaLock lock = client.lock("invoice:42").asJavaLock();
+     */
     @JvmOverloads
     public fun lock(name: String, options: LockOptions = LockOptions()): Lock = Lock(handle, options.toSpec(name))
 
     /**
      * Acquires a lock. Use the lease in try-with-resources.
      *
+     *     try (BlockingLease lease = client.acquire("invoice:42", new LockOptions().wait(Duration.ofSeconds(5)))) {
+     *         save(row, lease.getFencingToken());
+     *     }
+     *
+     * @param name 1 to 1,024 bytes of UTF-8.
+     * @param options the ttl, the wait and the other options. By default the ttl is 30 s, and the wait is unlimited.
      * @throws LockTimeoutException if the wait expires.
+     * @throws InvalidInputException if the name or an option is invalid. See [Lock.acquire] for the rarer exceptions.
+     * @throws InterruptedException if the thread is interrupted while it waits.
      */
     @JvmOverloads
     @Throws(InterruptedException::class)
@@ -68,7 +80,17 @@ public class BlockingClient internal constructor(
         return Optional.ofNullable(lease?.let(::BlockingLease))
     }
 
-    /** Acquires a lock without blocking. Cancelling the future, or its `orTimeout`, cancels the attempt. */
+    /**
+     * Acquires a lock without blocking. Cancelling the future, or its `orTimeout`, cancels the attempt.
+     *
+     *     client.acquireAsync("invoice:42").thenAccept(lease -> {
+     *         try (lease) {
+     *             save(row, lease.getFencingToken());
+     *         }
+     *     });
+     *
+     * @return a future of the lease, which the caller must close. It fails with the exceptions of [acquire].
+     */
     @JvmOverloads
     public fun acquireAsync(name: String, options: LockOptions = LockOptions()): CompletableFuture<BlockingLease> =
         future({ BlockingLease(lock(name, options).acquire()) }) { it.lease }
@@ -76,7 +98,16 @@ public class BlockingClient internal constructor(
     /**
      * Acquires a lock, runs [body], and releases the lock. An exception from the body is never masked.
      *
+     *     long token = client.withLock("invoice:42", new LockOptions().ttl(Duration.ofSeconds(10)), lease -> lease.getFencingToken());
+     *
+     * @param name 1 to 1,024 bytes of UTF-8.
+     * @param options the ttl, the wait and the other options.
+     * @param body the work, which runs on this thread. A loss interrupts it only after [BlockingLease.interruptOnLoss].
+     * @return the result of [body].
      * @throws LockLostException if the body succeeded but the lease was lost.
+     * @throws LockTimeoutException if the wait expires. See [acquire] for its other exceptions.
+     * @throws InvalidInputException if the body returns work that would run after the release, such as a `Stream` or an
+     *   unfinished future.
      */
     @Throws(Exception::class)
     public fun <T> withLock(name: String, options: LockOptions, body: LockCallback<BlockingLease, T>): T =
@@ -86,7 +117,17 @@ public class BlockingClient internal constructor(
     @Throws(Exception::class)
     public fun <T> withLock(name: String, body: LockCallback<BlockingLease, T>): T = acquire(name).runScoped(body::run)
 
-    /** Takes over a detached lease. See [Client.resume]. */
+    /**
+     * Takes over a detached lease. See [Client.resume].
+     *
+     *     try (BlockingLease lease = client.resume(ticket)) {
+     *         save(row, lease.getFencingToken());
+     *     }
+     *
+     * @param ticket the result of [BlockingLease.detach].
+     * @throws LockLostException if the ticket was used or has expired.
+     * @throws InvalidInputException if the ticket is malformed or was altered.
+     */
     @Throws(InterruptedException::class)
     public fun resume(ticket: String): BlockingLease = BlockingLease(client.resumeAttempt(ticket).block())
 
@@ -98,7 +139,18 @@ public class BlockingClient internal constructor(
     @Throws(Exception::class)
     public fun <T> withResumed(ticket: String, body: LockCallback<BlockingLease, T>): T = resume(ticket).runScoped(body::run)
 
-    /** Acquires all locks or none. See [Client.acquireAll]. Use the result in try-with-resources. */
+    /**
+     * Acquires all locks or none. See [Client.acquireAll]. Use the result in try-with-resources.
+     *
+     *     try (BlockingMultiLease leases = client.acquireAll(List.of(client.lock("account:1"), client.lock("account:2")))) {
+     *         transfer(leases.get(0).getFencingToken(), leases.get(1).getFencingToken());
+     *     }
+     *
+     * @param locks up to 1,000 locks of this client, in the order of the returned leases.
+     * @param wait the total wait, by default unlimited.
+     * @throws LockTimeoutException if the wait expires.
+     * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun acquireAll(locks: Iterable<Lock>, wait: Duration? = null): BlockingMultiLease =
@@ -110,7 +162,17 @@ public class BlockingClient internal constructor(
     public fun tryAcquireAll(locks: Iterable<Lock>): Optional<BlockingMultiLease> =
         Optional.ofNullable(MultiLockSpec(handle, locks).all(tryOnly = true).blockOrNull()?.let(::BlockingMultiLease))
 
-    /** Tries each lock independently, in one request. See [Client.tryAcquireEach]. */
+    /**
+     * Tries each lock independently, in one request. See [Client.tryAcquireEach].
+     *
+     *     for (TryAcquireResult result : client.tryAcquireEach(List.of(client.lock("row:1"), client.lock("row:2")))) {
+     *         result.getLease().ifPresent(lease -> {
+     *             try (lease) {
+     *                 save(row, lease.getFencingToken());
+     *             }
+     *         });
+     *     }
+     */
     @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun tryAcquireEach(locks: Iterable<Lock>): List<TryAcquireResult> =
@@ -135,7 +197,11 @@ public class BlockingClient internal constructor(
     public fun <T> withLocks(locks: Iterable<Lock>, body: LockCallback<BlockingMultiLease, T>): T =
         acquireAll(locks).runScoped(body::run)
 
-    /** Creates a leader election. See [Client.election]. */
+    /**
+     * Creates a leader election. See [Client.election].
+     *
+     * @throws InvalidInputException if the options have `shared` or `permits`.
+     */
     @JvmOverloads
     public fun election(name: String, options: LockOptions = LockOptions()): BlockingElection =
         BlockingElection(Election(handle, options.toSpecWithoutMode(name, "an election has one leader")))
@@ -207,7 +273,13 @@ public class BlockingClient internal constructor(
     @Throws(InterruptedException::class)
     public fun ping(): Unit = handle.callBlocking(Protocol.ping())
 
-    /** Returns a snapshot of a lock's holders and waiters. */
+    /**
+     * Returns a snapshot of a lock's holders and waiters.
+     *
+     *     long waiters = client.inspect("invoice:42").getWaiterCount();
+     *
+     * @throws StoreUnavailableException if the store does not respond.
+     */
     @Throws(InterruptedException::class)
     public fun inspect(name: String): LockInfo = handle.callBlocking(Protocol.inspect(name), name)
 
@@ -215,13 +287,32 @@ public class BlockingClient internal constructor(
     @Throws(InterruptedException::class)
     public fun isLocked(name: String): Boolean = inspect(name).holderCount > 0
 
-    /** Ends a lock's leases without their holders' cooperation. See [Client.forceRelease]. */
+    /**
+     * Ends a lock's leases without their holders' cooperation. See [Client.forceRelease].
+     *
+     *     client.forceRelease("invoice:42", "its host is stuck");
+     *
+     * @param name the lock's name.
+     * @param reason is written to the audit log.
+     * @param fencingToken ends only the lease with this token.
+     * @param foreign on Redis, allows deleting another library's lock.
+     * @return the fencing token of the first lease that was ended, or null if there was none.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Long? =
         handle.callBlocking(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
 
-    /** Asks a lock's holders to release it. See [Client.requestRelease]. */
+    /**
+     * Asks a lock's holders to release it. See [Client.requestRelease].
+     *
+     *     RequestReleaseStatus status = client.requestRelease("import", "a deployment", Duration.ofSeconds(30)).getStatus();
+     *
+     * @param name the lock's name.
+     * @param reason is shown to the holders, and written to the audit log.
+     * @param gracePeriod how long to wait for the release.
+     * @param fencingToken asks only the holder with this token.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun requestRelease(
@@ -239,7 +330,13 @@ public class BlockingClient internal constructor(
     public fun resize(name: String, capacity: Int, newCapacity: Int): Long =
         client.semaphore(name, capacity).resizeBlocking(newCapacity)
 
-    /** Lists the locks that are held or waited for. See [Client.list]. */
+    /**
+     * Lists the locks that are held or waited for. See [Client.list].
+     *
+     * @param prefix the start of the names. The default matches all.
+     * @param after the last name of the previous page.
+     * @param limit the most locks in the result. The default is 100.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun list(prefix: String = "", after: String? = null, limit: Int = 100): List<LockInfo> =
@@ -254,7 +351,11 @@ public class BlockingClient internal constructor(
     /** Returns the counts and percentiles of all locks together, and of the hottest ones. */
     public fun stats(): Stats = client.stats()
 
-    /** Closes the client, and returns whether its leases were released within [timeout]. See [Client.close]. */
+    /**
+     * Closes the client, and returns whether its leases were released within [timeout]. See [Client.close].
+     *
+     *     boolean finished = client.close(Duration.ofSeconds(10));
+     */
     @Throws(InterruptedException::class)
     public fun close(timeout: Duration): Boolean = handle.withThreadsLeases().callBlocking(Protocol.close(timeout.toText()))
 

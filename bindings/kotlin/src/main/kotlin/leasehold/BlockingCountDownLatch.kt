@@ -2,7 +2,13 @@ package leasehold
 
 import java.time.Duration
 
-/** The blocking API of a [CountDownLatch]. */
+/**
+ * The blocking API of a [CountDownLatch].
+ *
+ *     BlockingCountDownLatch loaded = client.countDownLatch("loaded:run-17", 3);
+ *     loaded.countDown(); // in each of three workers
+ *     loaded.await(Duration.ofMinutes(10)); // in the coordinator
+ */
 public class BlockingCountDownLatch internal constructor(private val latch: CountDownLatch) {
     /** The latch's name. */
     public val name: String get() = latch.name
@@ -16,7 +22,12 @@ public class BlockingCountDownLatch internal constructor(private val latch: Coun
     @Throws(InterruptedException::class)
     public fun count(): Long = latch.handle.callBlocking(Protocol.latchCount(), name)
 
-    /** Waits until the latch is open. Throws [LockTimeoutException] after [wait], which is unlimited by default. */
+    /**
+     * Waits until the latch is open.
+     *
+     * @param wait the longest wait, by default unlimited.
+     * @throws LockTimeoutException if the wait expires.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun await(wait: Duration? = null): Unit = latch.handle.callBlocking(Protocol.awaitLatch(wait?.toWaitText()), name)

@@ -2,12 +2,23 @@ package leasehold
 
 import java.time.Duration
 
-/** The blocking API of a [DoubleBarrier]. Every wait is unlimited by default. */
+/**
+ * The blocking API of a [DoubleBarrier]. Every wait is unlimited by default.
+ *
+ *     try (BlockingBarrierGuard guard = client.doubleBarrier("step", 3).enter(Duration.ofMinutes(1))) {
+ *         compute();
+ *         guard.leave();
+ *     }
+ */
 public class BlockingDoubleBarrier internal constructor(private val barrier: DoubleBarrier) {
     /** The barrier's name. */
     public val name: String get() = barrier.name
 
-    /** Waits until all parties have arrived. Throws [LockTimeoutException] after [wait]. */
+    /**
+     * Waits until all parties have arrived.
+     *
+     * @throws LockTimeoutException if [wait] expires.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun enter(wait: Duration? = null): BlockingBarrierGuard =

@@ -2,12 +2,24 @@ package leasehold
 
 import java.util.Optional
 
-/** The blocking API of an [Election]. */
+/**
+ * The blocking API of an [Election].
+ *
+ *     try (BlockingLeadership leadership = client.election("primary").campaign("10.0.0.7:5432")) {
+ *         leadership.interruptOnLoss();
+ *         serve();
+ *     }
+ */
 public class BlockingElection internal constructor(private val election: Election) {
     /** The election's name. */
     public val name: String get() = election.name
 
-    /** Waits to become the leader, and publishes [value]. Use the result in try-with-resources. */
+    /**
+     * Waits to become the leader, and publishes [value]. Use the result in try-with-resources.
+     *
+     * @param value what observers see, at most 60 KiB.
+     * @throws LockTimeoutException if the wait expires.
+     */
     @Throws(InterruptedException::class)
     public fun campaign(value: ByteArray): BlockingLeadership = BlockingLeadership(election.attempt(value).block())
 
@@ -61,7 +73,15 @@ public class BlockingLeadership internal constructor(leadership: Leadership) : B
     public fun resign(): ReleaseStatus = release()
 }
 
-/** Reports the changes of an election's leader. See [Election.observe]. */
+/**
+ * Reports the changes of an election's leader. See [Election.observe].
+ *
+ *     BlockingLeaderObserver observer = client.election("primary").observe();
+ *     while (true) {
+ *         Leader leader = observer.next();
+ *         System.out.println(leader == null ? "no leader" : Records.getText(leader));
+ *     }
+ */
 public class BlockingLeaderObserver internal constructor(private val changes: EventStream<Leader?>) {
     /**
      * Returns the current leader on the first call, and waits for a change on later calls. Null means that there is no

@@ -5,7 +5,14 @@ import java.util.function.Consumer
 import kotlin.time.toJavaDuration
 import kotlin.time.toKotlinDuration
 
-/** The blocking API of a [Lease], which documents each member in full. */
+/**
+ * The blocking API of a [Lease], which documents each member in full.
+ *
+ *     try (BlockingLease lease = client.acquire("import")) {
+ *         lease.check(Duration.ofSeconds(5));
+ *         save(row, lease.getFencingToken());
+ *     }
+ */
 public open class BlockingLease internal constructor(internal val lease: Lease) : AutoCloseable {
     /** The lock's name. */
     public val name: String get() = lease.name
@@ -34,7 +41,11 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     /** Why the lease was lost, or null if it was not. */
     public val lostReason: LostReason? get() = lease.lostReason
 
-    /** Calls [callback] once if the lease is lost. */
+    /**
+     * Calls [callback] once if the lease is lost.
+     *
+     *     lease.onLost(reason -> System.out.println("lost the lock: " + reason));
+     */
     public fun onLost(callback: Consumer<LostReason>): Unit = lease.onLost(callback::accept)
 
     /**
@@ -62,15 +73,28 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     @JvmOverloads
     public fun check(minRemaining: Duration = Duration.ZERO): Unit = lease.check(minRemaining.toKotlinDuration())
 
-    /** Renews the lease now for [ttl], and uses that ttl for later renewals. */
+    /**
+     * Renews the lease now for [ttl], and uses that ttl for later renewals.
+     *
+     * @param ttl the new ttl, from 10 ms to 365 days, counted from now.
+     * @throws LockLostException if the lease has ended.
+     */
     @Throws(InterruptedException::class)
     public fun extend(ttl: Duration): Unit = send(Protocol.extend(ttl.toText()))
 
-    /** Turns a write lease into a read lease. */
+    /**
+     * Turns a write lease into a read lease.
+     *
+     * @throws LockLostException if the lease has ended.
+     */
     @Throws(InterruptedException::class)
     public fun downgrade(): Unit = send(Protocol.downgrade())
 
-    /** Turns the only read lease into a write lease. */
+    /**
+     * Turns the only read lease into a write lease.
+     *
+     * @throws DeadlockException if there are other readers. The lease is then still a read lease.
+     */
     @Throws(InterruptedException::class)
     public fun upgrade(): Unit = send(Protocol.upgrade())
 
@@ -80,11 +104,22 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     /** Makes the release free the lock immediately despite `minHold`. */
     public fun cancelMinHold(): Unit = lease.cancelMinHold()
 
-    /** Ends this lease without releasing the lock, and returns a single-use ticket for [BlockingClient.resume]. */
+    /**
+     * Ends this lease without releasing the lock, and returns a single-use ticket for [BlockingClient.resume].
+     *
+     *     String ticket = client.acquire("export", new LockOptions().ttl(Duration.ofMinutes(5))).detach();
+     *
+     * @throws UnsupportedException if the lease is re-entered or not fair, or its `minHold` has not passed. It stays held.
+     * @throws LockLostException if the lease has ended.
+     */
     @Throws(InterruptedException::class)
     public fun detach(): String = lease.detachBlocking()
 
-    /** Releases the lock. It is safe to call repeatedly. After an interrupt, the release continues in the background. */
+    /**
+     * Releases the lock. It is safe to call repeatedly. After an interrupt, the release continues in the background.
+     *
+     * @return the outcome. Unlike [close], this returns a loss as [ReleaseStatus.LOST] instead of throwing.
+     */
     @Throws(InterruptedException::class)
     public fun release(): ReleaseStatus = lease.releaseBlocking()
 

@@ -3,14 +3,25 @@ package leasehold
 import java.time.Duration
 import java.util.Optional
 
-/** The blocking API of a [Manager], which documents each member in full. */
+/**
+ * The blocking API of a [Manager], which documents each member in full.
+ *
+ *     BlockingManager manager = Manager.fromFile(Path.of("locks.toml")).blocking();
+ *     try (BlockingLease lease = manager.acquire(manager.lock("report:2031"))) {
+ *         save(row, lease.getFencingToken());
+ *     }
+ */
 public class BlockingManager internal constructor(
     /** The coroutine API of this manager. */
     public val manager: Manager,
 ) : AutoCloseable {
     private val handle = manager.handle
 
-    /** Creates an exclusive lock. The [options] override the configuration. */
+    /**
+     * Creates an exclusive lock. The [options] override the configuration.
+     *
+     * @throws InvalidInputException if the configuration has no store for the name, or gives it another type.
+     */
     @JvmOverloads
     public fun lock(name: String, options: LockOptions = LockOptions()): Lock = manager.lock(options.toSpec(name))
 
@@ -24,7 +35,11 @@ public class BlockingManager internal constructor(
     public fun semaphore(name: String, options: LockOptions = LockOptions()): Semaphore =
         manager.semaphore(options.toSpecWithoutMode(name, "call permits(count) on the result"))
 
-    /** Acquires [lock]. Use the lease in try-with-resources. */
+    /**
+     * Acquires [lock]. Use the lease in try-with-resources.
+     *
+     * @throws LockTimeoutException if the wait expires.
+     */
     @Throws(InterruptedException::class)
     public fun acquire(lock: Lock): BlockingLease = BlockingLease(lock.attempt().block())
 
@@ -73,7 +88,11 @@ public class BlockingManager internal constructor(
         return handle.callBlocking(Protocol.requestRelease(request), name)
     }
 
-    /** Ends a lock's leases without their holders' cooperation, if the configuration permits it. */
+    /**
+     * Ends a lock's leases without their holders' cooperation, if the configuration permits it.
+     *
+     * @throws UnsupportedException if the configuration does not permit it.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Long? =

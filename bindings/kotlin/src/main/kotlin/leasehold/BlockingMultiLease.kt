@@ -12,7 +12,13 @@ public class TryAcquireResult internal constructor(
     public val error: LockException?,
 )
 
-/** The blocking API of a [MultiLease]. */
+/**
+ * The blocking API of a [MultiLease].
+ *
+ *     try (BlockingMultiLease leases = client.acquireAll(List.of(client.lock("a"), client.lock("b")))) {
+ *         save(row, leases.get(0).getFencingToken());
+ *     }
+ */
 public class BlockingMultiLease internal constructor(private val leases: MultiLease) :
     AbstractList<BlockingLease>(),
     AutoCloseable {

@@ -34,12 +34,24 @@ public class RegistrationOptions private constructor(private val values: Values)
     internal fun attempt(service: Service): Attempt<Registration> = with(values) { service.attempt(id, metadata, ttl, wait) }
 }
 
-/** The blocking API of a [Service]. */
+/**
+ * The blocking API of a [Service].
+ *
+ *     RegistrationOptions options = new RegistrationOptions().metadata(Map.of("address", "10.0.0.7"));
+ *     try (BlockingRegistration registration = client.service("api").register(options)) {
+ *         serve();
+ *     }
+ */
 public class BlockingService internal constructor(private val service: Service) {
     /** The service's name. */
     public val name: String get() = service.name
 
-    /** Registers an instance. Use the result in try-with-resources. See [Service.register]. */
+    /**
+     * Registers an instance. Use the result in try-with-resources. See [Service.register].
+     *
+     * @throws LockTimeoutException if another instance has the same id until the wait expires.
+     * @throws InvalidInputException if an option is invalid, or the ids and metadata of all instances exceed 64 KiB.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun register(options: RegistrationOptions = RegistrationOptions()): BlockingRegistration =

@@ -6,13 +6,22 @@ import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.flow.Flow
 import leasehold.internal.Handle
 
-/** A connection to one store, from [Leasehold.connect]. It is safe to share between threads. */
+/**
+ * A connection to one store, from [Leasehold.connect]. It is safe to share between threads.
+ *
+ *     val client = Leasehold.connect("redis://localhost")
+ *     client.withLock("invoice:42", wait = 5.seconds) { lease -> save(row, lease.fencingToken) }
+ *     client.close()
+ */
 public class Client internal constructor(internal val handle: Handle) {
     /** The store's URL without credentials, or `test://` for a test store. */
     public val url: String get() = handle.callLocal(Protocol.clientUrl()) ?: "test://"
 
     /**
      * Creates an exclusive lock. The store is not contacted, and the options are not validated, until it is acquired.
+     *
+     *     val lock = client.lock("invoice:42", ttl = 10.seconds, wait = 5.seconds)
+     *     lock.withLock { lease -> save(row, lease.fencingToken) }
      *
      * @param name 1 to 1,024 bytes of UTF-8.
      * @param ttl how long the lease lasts without a renewal, from 10 ms to 365 days. The default is 30 s.
@@ -51,7 +60,11 @@ public class Client internal constructor(internal val handle: Handle) {
         lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, fair, onUnavailable),
     )
 
-    /** Creates a read-write lock. See [lock] for the options. */
+    /**
+     * Creates a read-write lock. See [lock] for the options.
+     *
+     *     client.rwlock("prices").read().withLock { readPrices() }
+     */
     public fun rwlock(
         name: String,
         ttl: Duration? = null,
@@ -70,7 +83,13 @@ public class Client internal constructor(internal val handle: Handle) {
         lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, null, onUnavailable),
     )
 
-    /** Creates a semaphore with [capacity] permits. See [lock] for the options. */
+    /**
+     * Creates a semaphore with [capacity] permits. See [lock] for the options.
+     *
+     *     client.semaphore("exports", capacity = 10).permits(3).withLock { export() }
+     *
+     * @param capacity the total number of permits, at least 1. All clients must use the same.
+     */
     public fun semaphore(
         name: String,
         capacity: Int,
@@ -91,7 +110,11 @@ public class Client internal constructor(internal val handle: Handle) {
         capacity,
     )
 
-    /** Creates a leader election. See [lock] for the options. A campaign with an [owner] is rejected. */
+    /**
+     * Creates a leader election. See [lock] for the options. A campaign with an [owner] is rejected.
+     *
+     *     client.election("primary", ttl = 10.seconds).withLeadership("10.0.0.7:5432") { serve() }
+     */
     public fun election(
         name: String,
         ttl: Duration? = null,
@@ -111,6 +134,10 @@ public class Client internal constructor(internal val handle: Handle) {
     /**
      * Creates a latch that opens when it has been counted down by [count], through at most about 2,000 latch objects.
      *
+     *     val loaded = client.countDownLatch("loaded:run-17", count = 3)
+     *
+     * @param name the latch's name. Give each run its own, because a latch opens only once.
+     * @param count the initial count. All clients must use the same.
      * @param retention how long the store keeps the latch after it has opened: at least a minute, by default an hour.
      */
     public fun countDownLatch(name: String, count: Long, retention: Duration? = null): CountDownLatch =
@@ -119,6 +146,10 @@ public class Client internal constructor(internal val handle: Handle) {
     /**
      * Creates a double barrier for up to 100 [parties].
      *
+     *     client.doubleBarrier("step", parties = 3).withBarrier { compute() }
+     *
+     * @param name 1 to 1,024 bytes of UTF-8.
+     * @param parties the number of members that enter and leave together.
      * @param ttl how long a member that has crashed still counts as present. The default is 30 s.
      * @param note free text that [inspect] shows, at most 256 bytes.
      */
@@ -129,6 +160,11 @@ public class Client internal constructor(internal val handle: Handle) {
      * Runs [block] while holding a lock. See [lock] for the options, and [Lock.withLock] for the behavior.
      *
      *     client.withLock("invoice:42", wait = 5.seconds) { lease -> save(row, lease.fencingToken) }
+     *
+     * @return the result of [block].
+     * @throws LockTimeoutException if the wait expires.
+     * @throws LockLostException if the lease was lost.
+     * @throws InvalidInputException if the name or an option is invalid, or the block returns unfinished work.
      */
     public suspend fun <T> withLock(
         name: String,
@@ -151,12 +187,23 @@ public class Client internal constructor(internal val handle: Handle) {
     /**
      * Takes over the lease that [Lease.detach] turned into [ticket], and keeps its fencing token. A ticket works once.
      *
+     *     val lease = client.resume(ticket)
+     *     try {
+     *         save(row, lease.fencingToken)
+     *     } finally {
+     *         lease.release()
+     *     }
+     *
      * @throws LockLostException if the ticket was used or has expired.
      * @throws InvalidInputException if the ticket is malformed or was altered.
      */
     public suspend fun resume(ticket: String): Lease = resumeAttempt(ticket).await()
 
-    /** Calls [resume], runs [block], and releases the lease, like [Lock.withLock]. */
+    /**
+     * Calls [resume], runs [block], and releases the lease, like [Lock.withLock].
+     *
+     *     client.withResumed(ticket) { lease -> save(row, lease.fencingToken) }
+     */
     public suspend fun <T> withResumed(ticket: String, block: suspend CoroutineScope.(Lease) -> T): T {
         val lease = resume(ticket)
         return runWithLease(lease) { block(lease) }
@@ -168,6 +215,14 @@ public class Client internal constructor(internal val handle: Handle) {
      * Busy locks are awaited in name order, so overlapping calls cannot deadlock. After a failure or a cancellation, none
      * of the locks is held.
      *
+     *     val leases = client.acquireAll(listOf(client.lock("account:1"), client.lock("account:2")), wait = 5.seconds)
+     *     try {
+     *         transfer(leases[0].fencingToken, leases[1].fencingToken)
+     *     } finally {
+     *         leases.release()
+     *     }
+     *
+     * @param locks the locks, in the order of the returned leases.
      * @param wait the total wait, by default unlimited. The locks' own waits are ignored.
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
@@ -175,7 +230,11 @@ public class Client internal constructor(internal val handle: Handle) {
     public suspend fun acquireAll(locks: Iterable<Lock>, wait: Duration? = null): MultiLease =
         MultiLockSpec(handle, locks).all(wait?.toWaitText()).await()
 
-    /** Acquires all [locks] without waiting. Returns null if one is busy. */
+    /**
+     * Acquires all [locks] without waiting. Returns null if one is busy.
+     *
+     * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
+     */
     public suspend fun tryAcquireAll(locks: Iterable<Lock>): MultiLease? =
         MultiLockSpec(handle, locks).all(tryOnly = true).awaitOrNull()
 
@@ -183,12 +242,24 @@ public class Client internal constructor(internal val handle: Handle) {
      * Tries each lock independently, in one request. Returns one result per lock: its lease, null if it is busy, or a
      * [LockException].
      *
+     *     val leases = client.tryAcquireEach(listOf("row:1", "row:2").map { client.lock(it) }).mapNotNull { it.getOrNull() }
+     *
      * @throws InvalidInputException if a name is repeated, or a lock belongs to another client.
      */
     public suspend fun tryAcquireEach(locks: Iterable<Lock>): List<Result<Lease?>> =
         MultiLockSpec(handle, locks).each().await()
 
-    /** Calls [acquireAll], runs [block], and releases the locks, like [Lock.withLock]. Losing any lease cancels it. */
+    /**
+     * Calls [acquireAll], runs [block], and releases the locks, like [Lock.withLock]. Losing any lease cancels it.
+     *
+     *     client.withLocks(listOf(client.lock("account:1"), client.lock("account:2"))) { (from, to) ->
+     *         transfer(from.fencingToken, to.fencingToken)
+     *     }
+     *
+     * @param wait the total wait, by default unlimited.
+     * @throws LockTimeoutException if the wait expires.
+     * @throws LockLostException if a lease was lost.
+     */
     public suspend fun <T> withLocks(
         locks: Iterable<Lock>,
         wait: Duration? = null,
@@ -201,8 +272,11 @@ public class Client internal constructor(internal val handle: Handle) {
     /**
      * Creates a batcher.
      *
+     *     val batcher = client.batcher(flushInterval = 5.milliseconds)
+     *
      * @param size the most acquires in one batch, from 1 to 1,000. The default is 100.
      * @param flushInterval the longest time for which an acquire waits for its batch to fill. The default is 2 ms.
+     * @throws InvalidInputException if an argument is out of range.
      */
     public fun batcher(size: Int? = null, flushInterval: Duration? = null): Batcher =
         Batcher(handle, Protocol.openBatcher(flushInterval?.toText(), size))
@@ -309,7 +383,12 @@ public class Client internal constructor(internal val handle: Handle) {
     /** Returns the blocking API of this client, for Java and for Kotlin without coroutines. */
     public fun blocking(): BlockingClient = BlockingClient(this)
 
-    /** Creates a new owner, without contacting the store. */
+    /**
+     * Creates a new owner, without contacting the store.
+     *
+     *     val owner = client.newOwner()
+     *     client.withLock("a", owner = owner) { client.withLock("a", owner = owner) { println("re-entered") } }
+     */
     public fun newOwner(): Owner = ownerOf(handle.callLocal(Protocol.newOwner()))
 
     /** Returns the counters of this client's deadlock detection. */
@@ -320,6 +399,8 @@ public class Client internal constructor(internal val handle: Handle) {
      *
      * A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the oldest, and
      * [LockEvent.dropped] of its next event has their number.
+     *
+     *     client.events().collect { event -> println("${event.kind} ${event.lock}") }
      */
     public fun events(): Flow<LockEvent> = EventStream(handle, Protocol.lockEvents()).asFlow()
 
@@ -329,10 +410,21 @@ public class Client internal constructor(internal val handle: Handle) {
     /** Returns the counts and percentiles of all locks together, and of the hottest ones. */
     public fun stats(): Stats = handle.callLocal(Protocol.getStats())
 
-    /** Checks that the store responds. */
+    /**
+     * Checks that the store responds.
+     *
+     * @throws StoreUnavailableException if the store does not respond.
+     * @throws StoreFailedException if the store rejects the client, for example because of a wrong password.
+     */
     public suspend fun ping(): Unit = handle.call(Protocol.ping())
 
-    /** Returns a snapshot of a lock's holders and waiters. */
+    /**
+     * Returns a snapshot of a lock's holders and waiters.
+     *
+     *     val hosts = client.inspect("invoice:42").holders.map { it.client.host }
+     *
+     * @throws StoreUnavailableException if the store does not respond.
+     */
     public suspend fun inspect(name: String): LockInfo = handle.call(Protocol.inspect(name), name)
 
     /** Returns whether a lock is held. The result may be out of date immediately, so use it only for diagnostics. */
@@ -342,6 +434,9 @@ public class Client internal constructor(internal val handle: Handle) {
      * Ends a lock's leases without their holders' cooperation. A holder learns of it at its next renewal, and until then
      * only fencing stops its writes. Consider [requestRelease] first.
      *
+     *     client.forceRelease("invoice:42", reason = "its host is stuck")
+     *
+     * @param name the lock's name.
      * @param reason is written to the audit log.
      * @param fencingToken ends only the lease with this token.
      * @param foreign on Redis, allows deleting another library's lock. Otherwise a key that leasehold did not write
@@ -360,7 +455,14 @@ public class Client internal constructor(internal val handle: Handle) {
      * through [Lease.releaseRequests] or [Lease.onReleaseRequested], and may ignore it. If the caller is cancelled, the
      * request stays in effect until the grace period ends.
      *
+     *     val result = client.requestRelease("import", reason = "a deployment", gracePeriod = 30.seconds)
+     *     if (result.status == RequestReleaseStatus.STILL_HELD) println("the holder did not stop")
+     *
+     * @param name the lock's name.
+     * @param reason is shown to the holders, and written to the audit log.
+     * @param gracePeriod how long to wait for the release.
      * @param fencingToken asks only the holder with this token.
+     * @throws UnsupportedException if the store does not support release requests.
      */
     public suspend fun requestRelease(
         name: String,
@@ -372,6 +474,8 @@ public class Client internal constructor(internal val handle: Handle) {
 
     /**
      * Returns up to [limit] locks that are held or waited for and whose names start with [prefix], in name order.
+     *
+     *     val names = client.list(prefix = "invoice:").map { it.name }
      *
      * @param after the last name of the previous page.
      */
@@ -387,6 +491,10 @@ public class Client internal constructor(internal val handle: Handle) {
      *
      * A lease that remains is then reported as lost and no longer renewed. Its lock is freed when its holder releases it,
      * or else when it expires.
+     *
+     *     if (!client.close(timeout = 10.seconds)) println("some work did not finish")
+     *
+     * @param timeout how long to wait for running work and its releases. The default is 1 s.
      */
     public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =
         (handle.withEnclosingLeases() ?: handle).call(Protocol.close(timeout.toText()))

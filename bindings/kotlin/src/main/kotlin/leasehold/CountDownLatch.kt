@@ -7,6 +7,10 @@ import leasehold.internal.Handle
  * A distributed countdown that opens once, from [Client.countDownLatch]. Its name can be reused after the retention time.
  *
  * Reuse this object for repeated calls, because the store keeps a record per object to make retries idempotent.
+ *
+ *     val loaded = client.countDownLatch("loaded:run-17", count = 3)
+ *     loaded.countDown() // in each of three workers
+ *     loaded.await(10.minutes) // in the coordinator
  */
 public class CountDownLatch internal constructor(
     internal val handle: Handle,
@@ -29,6 +33,7 @@ public class CountDownLatch internal constructor(
      *
      * @param wait the longest wait, by default unlimited.
      * @throws LockTimeoutException if the wait expires.
+     * @throws StateLostException if the store no longer has the latch.
      */
     public suspend fun await(wait: Duration? = null): Unit = handle.call(Protocol.awaitLatch(wait?.toWaitText()), name)
 

@@ -24,6 +24,8 @@ public class Credentials(public val username: String?, public val password: Stri
  *
  * It is called for each new connection, on a daemon thread, and possibly concurrently. If it throws or takes more than 4 s,
  * the store counts as unavailable. Only the exception's class is reported, because its message may contain a secret.
+ *
+ *     val client = Leasehold.connect("rediss://locks@host") { Credentials(fetchToken()) }
  */
 public fun interface CredentialsProvider {
     /** Returns the current credentials. It is cancelled when the client is closed. */

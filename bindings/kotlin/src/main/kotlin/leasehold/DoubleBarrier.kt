@@ -5,7 +5,11 @@ import kotlinx.coroutines.CoroutineScope
 import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 
-/** A reusable barrier that its parties enter together and leave together, from [Client.doubleBarrier]. */
+/**
+ * A reusable barrier that its parties enter together and leave together, from [Client.doubleBarrier].
+ *
+ *     client.doubleBarrier("step", parties = 3).withBarrier(wait = 1.minutes) { compute() }
+ */
 public class DoubleBarrier internal constructor(
     private val handle: Handle,
     private val spec: LockSpec,
@@ -19,6 +23,14 @@ public class DoubleBarrier internal constructor(
      * Waits until all parties have arrived. Call [BarrierGuard.leave] afterwards, or use [withBarrier]. A cancelled caller
      * withdraws from the barrier.
      *
+     *     val guard = client.doubleBarrier("step", parties = 3).enter()
+     *     try {
+     *         compute()
+     *         guard.leave()
+     *     } finally {
+     *         guard.release()
+     *     }
+     *
      * @param wait the longest wait, by default unlimited.
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if an option is invalid, or the name is in use with other parties or as another type.
@@ -28,6 +40,10 @@ public class DoubleBarrier internal constructor(
     /**
      * Enters the barrier, runs [block], and leaves. Entering and leaving each take at most [wait]. If the block throws, it
      * leaves without waiting for the other members. A loss is handled as in [Lock.withLock].
+     *
+     * @param wait the longest wait, by default unlimited.
+     * @throws LockTimeoutException if a wait expires.
+     * @throws LockLostException if the lease was lost.
      */
     public suspend fun <T> withBarrier(wait: Duration? = null, block: suspend CoroutineScope.(BarrierGuard) -> T): T {
         val guard = enter(wait)

@@ -7,7 +7,12 @@ import kotlinx.coroutines.flow.flow
 import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 
-/** A leader election, from [Client.election]. The leader holds a lock, and publishes a value such as its address. */
+/**
+ * A leader election, from [Client.election]. The leader holds a lock, and publishes a value such as its address.
+ *
+ *     val election = client.election("primary", ttl = 10.seconds)
+ *     election.withLeadership("10.0.0.7:5432") { leadership -> save(row, leadership.fencingToken) }
+ */
 public class Election internal constructor(internal val handle: Handle, private val spec: LockSpec) {
     /** The name of the election and of its lock. */
     public val name: String get() = spec.name
@@ -16,12 +21,22 @@ public class Election internal constructor(internal val handle: Handle, private 
      * Waits to become the leader, and publishes [value]. Call [Leadership.resign] in `finally`, or use [withLeadership].
      * Cancellation is handled as in [Lock.acquire].
      *
+     * @param value what observers see, at most 60 KiB.
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if an option or the value is invalid, or the name is in use as another type.
      */
     public suspend fun campaign(value: ByteArray): Leadership = attempt(value).await()
 
-    /** Waits to become the leader, and publishes [value] as UTF-8. */
+    /**
+     * Waits to become the leader, and publishes [value] as UTF-8.
+     *
+     *     val leadership = election.campaign("10.0.0.7:5432")
+     *     try {
+     *         serve()
+     *     } finally {
+     *         leadership.resign()
+     *     }
+     */
     public suspend fun campaign(value: String = ""): Leadership = campaign(encodeValue(value))
 
     /** Becomes the leader without waiting. Returns null if there is a leader. */
@@ -30,7 +45,13 @@ public class Election internal constructor(internal val handle: Handle, private 
     /** Becomes the leader without waiting, and publishes [value] as UTF-8. Returns null if there is a leader. */
     public suspend fun tryCampaign(value: String = ""): Leadership? = tryCampaign(encodeValue(value))
 
-    /** Calls [campaign], runs [block], and resigns. A loss is handled as in [Lock.withLock]. */
+    /**
+     * Calls [campaign], runs [block], and resigns. A loss is handled as in [Lock.withLock].
+     *
+     * @param value what observers see, at most 60 KiB.
+     * @throws LockTimeoutException if the wait expires.
+     * @throws LockLostException if the leadership was lost.
+     */
     public suspend fun <T> withLeadership(value: ByteArray, block: suspend CoroutineScope.(Leadership) -> T): T {
         val leadership = campaign(value)
         return runWithLease(leadership) { block(leadership) }
@@ -40,7 +61,11 @@ public class Election internal constructor(internal val handle: Handle, private 
     public suspend fun <T> withLeadership(value: String = "", block: suspend CoroutineScope.(Leadership) -> T): T =
         withLeadership(encodeValue(value), block)
 
-    /** Returns the current leader, or null if there is none. */
+    /**
+     * Returns the current leader, or null if there is none.
+     *
+     *     println(election.leader()?.text)
+     */
     public suspend fun leader(): Leader? = handle.call(Protocol.getLeader(name), name)
 
     /**
@@ -48,6 +73,8 @@ public class Election internal constructor(internal val handle: Handle, private 
      *
      * Rapid changes may be conflated. A crashed or force-released leader is reported when its lease would have expired, or
      * when the next one is elected. The flow never completes, and throws if the store is unavailable for 15 s.
+     *
+     *     election.observe().collect { leader -> println(leader?.text ?: "no leader") }
      */
     public fun observe(): Flow<Leader?> = flow { changes().use { emitAll(it.asFlow()) } }
 

@@ -7,7 +7,15 @@ internal class ErrorDetails(
     val cycle: List<String> = emptyList(),
 )
 
-/** The base class of all leasehold exceptions. */
+/**
+ * The base class of all leasehold exceptions.
+ *
+ *     try {
+ *         client.withLock("report", wait = 5.seconds) { compute() }
+ *     } catch (error: LockException) {
+ *         println("${error.code} for ${error.lock}, retryable: ${error.retryable}")
+ *     }
+ */
 public sealed class LockException(
     message: String,
     /** The stable error code, which is the same in every language. */

@@ -25,6 +25,11 @@ private val ROOTS: MutableSet<Any> = ConcurrentHashMap.newKeySet()
  *
  * A holder can be paused between checking [isHeld] and writing, so send the [fencingToken] with every write. Garbage
  * collection never releases a lease. An unreachable one stays held and renewed, and a warning is logged.
+ *
+ *     client.withLock("import") { lease ->
+ *         lease.check(minRemaining = 5.seconds)
+ *         save(row, lease.fencingToken)
+ *     }
  */
 public open class Lease internal constructor(
     /** The lock's name. */
@@ -104,6 +109,8 @@ public open class Lease internal constructor(
     /**
      * Calls [callback] once if the lease is lost, or immediately if it has been lost. It runs on a background thread, or in
      * the release that detects the loss. It may block, which delays only this lease's other loss callbacks.
+     *
+     *     lease.onLost { reason -> println("lost the lock: $reason") }
      */
     public fun onLost(callback: (LostReason) -> Unit) {
         listenForLoss()
@@ -117,6 +124,8 @@ public open class Lease internal constructor(
     /**
      * Calls [callback] on a background thread with each of the [releaseRequests]. It may block and release the lease. The
      * next request waits for it to return.
+     *
+     *     lease.onReleaseRequested { request -> println("stopping because of ${request.reason}") }
      */
     public fun onReleaseRequested(callback: (ReleaseRequest) -> Unit) {
         // Started here, so that a request with a short grace period is not missed while the coroutine is dispatched.
@@ -132,6 +141,8 @@ public open class Lease internal constructor(
     /**
      * Checks that the lease is valid for at least [minRemaining].
      *
+     *     lease.check(minRemaining = 5.seconds) // before a step that takes up to 5 s
+     *
      * @throws LockLostException if it is not.
      */
     public fun check(minRemaining: Duration = Duration.ZERO): Unit =
@@ -141,13 +152,23 @@ public open class Lease internal constructor(
      * Renews the lease now for [ttl], and uses that ttl for later renewals. This also works for a non-renewing lease. It
      * never shortens the current deadline.
      *
+     *     lease.extend(5.minutes)
+     *
+     * @param ttl the new ttl, from 10 ms to 365 days, counted from now.
      * @throws LockLostException if the lease has ended.
+     * @throws StoreUnavailableException if the store does not respond.
      */
     public suspend fun extend(ttl: Duration): Unit = handle.call(Protocol.extend(ttl.toText()), name)
 
     /**
      * Turns a write lease into a read lease, with no other writer in between. After a store error it is a read lease that
      * may exclude other readers until it is released or downgraded again.
+     *
+     *     client.rwlock("prices").write().withLock { lease ->
+     *         save(row, lease.fencingToken)
+     *         lease.downgrade()
+     *         readPrices()
+     *     }
      *
      * @throws InvalidInputException if the lease holds permits.
      * @throws LockLostException if the lease has ended.
@@ -157,11 +178,25 @@ public open class Lease internal constructor(
     /**
      * Turns the only read lease into a write lease, with a new fencing token. After a failure it is still a read lease.
      *
+     *     client.rwlock("prices").read().withLock { lease ->
+     *         lease.upgrade()
+     *         save(row, lease.fencingToken)
+     *     }
+     *
      * @throws DeadlockException if there are other readers, because two upgrades would wait for each other forever.
      */
     public suspend fun upgrade(): Unit = handle.call(Protocol.upgrade(), name)
 
-    /** Restarts the `maxHold` timer. */
+    /**
+     * Restarts the `maxHold` timer.
+     *
+     *     client.withLock("import", maxHold = 2.minutes) { lease ->
+     *         for (row in rows) {
+     *             save(row, lease.fencingToken)
+     *             lease.touch()
+     *         }
+     *     }
+     */
     public fun touch(): Unit = handle.callLocal(Protocol.touch(), name)
 
     /** Makes the release free the lock immediately despite `minHold`, for example so that a failed job can be retried. */
@@ -173,6 +208,8 @@ public open class Lease internal constructor(
      * The lock stays held for one ttl, so call [extend] first if the ticket may wait longer. Leaving a `withLock` block
      * afterwards does nothing. After a store error or a cancellation, the lock is released or expires.
      *
+     *     val ticket = client.lock("export", ttl = 5.minutes).acquire().detach()
+     *
      * @throws UnsupportedException if the lease is re-entered or not fair, or its `minHold` has not passed. It stays held.
      * @throws LockLostException if the lease has ended.
      */
@@ -181,6 +218,10 @@ public open class Lease internal constructor(
     /**
      * Releases the lock. It is safe to call repeatedly, and never affects another holder's lease. If the store does not
      * respond within one second, or the caller is cancelled, the release continues in the background.
+     *
+     *     if (lease.release() == ReleaseStatus.LOST) println("another holder may have overlapped")
+     *
+     * @return the outcome. A loss is returned as [ReleaseStatus.LOST], not thrown.
      */
     public suspend fun release(): ReleaseStatus = releaseWith { it.awaitStatus(name) }
 

@@ -16,6 +16,8 @@ public object Leasehold {
     /**
      * Creates a client. It connects on the first request; use [Client.ping] to check the store earlier.
      *
+     *     val client = Leasehold.connect("redis://localhost", retry = RetryPolicy(breakerThreshold = 5))
+     *
      * @param url a URL such as `redis://host`, `postgres://user@host/database`, `etcd://host`, `sqlite:///path`,
      *   `memory://` (private to the client) or `memory://name` (shared within the process). The default is
      *   `LEASEHOLD_URL`, or else the user's SQLite file `~/.local/state/leasehold/locks.db`. An explicit `null` is an error, so
@@ -53,7 +55,14 @@ public object Leasehold {
     @JvmStatic
     public fun connect(url: String?): Client = connect(url, ClientOptions())
 
-    /** Creates a client of the store at [url] with [options], for Java. */
+    /**
+     * Creates a client of the store at [url] with [options], for Java.
+     *
+     *     BlockingClient client = Leasehold.connect("redis://localhost", new ClientOptions().deadlockSearchDepth(100)).blocking();
+     *
+     * @throws InvalidInputException if the URL is null or invalid, or an option is invalid.
+     * @throws UnsupportedException if this build does not include the store.
+     */
     @JvmStatic
     public fun connect(url: String?, options: ClientOptions): Client = options.connect(url)
 
@@ -71,6 +80,8 @@ public object Leasehold {
 
     /**
      * Recommends a store and its settings, with reasons and a manager configuration. It does no I/O.
+     *
+     *     println(Leasehold.advise(Requirements(consistency = "strong", concurrency = 500)).text)
      *
      * @throws InvalidInputException if a requirement has an unknown value.
      */

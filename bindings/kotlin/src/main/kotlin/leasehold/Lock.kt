@@ -5,7 +5,12 @@ import kotlinx.coroutines.CoroutineScope
 import leasehold.internal.Handle
 import leasehold.internal.LockCall
 
-/** A named lock and its options, from [Client.lock]. It can be acquired repeatedly, and by concurrent callers. */
+/**
+ * A named lock and its options, from [Client.lock]. It can be acquired repeatedly, and by concurrent callers.
+ *
+ *     val lock = client.lock("invoice:42", wait = 5.seconds)
+ *     lock.withLock { lease -> save(row, lease.fencingToken) }
+ */
 public class Lock internal constructor(internal val handle: Handle, internal val spec: LockSpec) {
     /** The lock's name. */
     public val name: String get() = spec.name
@@ -18,12 +23,35 @@ public class Lock internal constructor(internal val handle: Handle, internal val
      * If the caller is cancelled, it leaves the queue, and a lease that was granted in the meantime is released. Limit the
      * wait with the `wait` option. `withTimeout { acquire() }` can discard a returned lease, which then stays held.
      *
+     *     val lease = lock.acquire()
+     *     try {
+     *         save(row, lease.fencingToken)
+     *     } finally {
+     *         lease.release()
+     *     }
+     *
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if the name or an option is invalid.
+     * @throws StoreUnavailableException if the wait expires during an outage, or the store has never responded.
+     * @throws QueueFullException if the lock already has `maxQueue` waiters.
+     * @throws DeadlockException if the lock has an owner, and the wait is part of a cycle.
+     * @throws ShutDownException if the client was closed.
      */
     public suspend fun acquire(): Lease = attempt().await()
 
-    /** Acquires the lock without waiting. Returns null if it is busy. */
+    /**
+     * Acquires the lock without waiting. Returns null if it is busy.
+     *
+     *     val lease = lock.tryAcquire() ?: return
+     *     try {
+     *         save(row, lease.fencingToken)
+     *     } finally {
+     *         lease.release()
+     *     }
+     *
+     * @throws StoreUnavailableException if the store does not respond, which never counts as busy.
+     * @throws InvalidInputException if the name or an option is invalid.
+     */
     public suspend fun tryAcquire(): Lease? = attempt(tryOnly = true).awaitOrNull()
 
     /**
@@ -31,6 +59,15 @@ public class Lock internal constructor(internal val handle: Handle, internal val
      *
      * If the lease is lost, the block is cancelled and this function throws [LockLostException]. An exception from the
      * block is never masked by a loss or by the release.
+     *
+     *     lock.withLock { lease -> save(row, lease.fencingToken) }
+     *
+     * @param block the work. The coroutines that it launches in its scope finish before the release.
+     * @return the result of [block].
+     * @throws LockTimeoutException if the wait expires. See [acquire] for its other exceptions.
+     * @throws LockLostException if the lease was lost.
+     * @throws InvalidInputException if the block returns work that would run after the release: a `Flow`, `Sequence`, `Stream`
+     *   or `Publisher`, or a future, thread or outside coroutine that is still running.
      */
     public suspend fun <T> withLock(block: suspend CoroutineScope.(Lease) -> T): T {
         val lease = acquire()

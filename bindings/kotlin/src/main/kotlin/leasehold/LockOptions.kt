@@ -3,11 +3,15 @@ package leasehold
 import java.time.Duration
 
 /**
- * Immutable lock options for the blocking API: `new LockOptions().ttl(Duration.ofSeconds(5))`. See [Client.lock] for their
- * ranges. An option that is not set has its default, or the value from a manager's configuration.
+ * Immutable lock options for the blocking API. Each method returns a changed copy.
+ *
+ *     LockOptions options = new LockOptions().ttl(Duration.ofSeconds(10)).wait(Duration.ofSeconds(5));
+ *
+ * See [Client.lock] for their ranges. An option that is not set has its default, or the value from a manager's configuration.
  */
 @CheckReturnValue
 public class LockOptions private constructor(private val spec: LockSpec) {
+    /** Creates the default options. */
     public constructor() : this(LockSpec("", OptionsSpec()))
 
     /** Sets how long the lease lasts without a renewal. The default is 30 s. */

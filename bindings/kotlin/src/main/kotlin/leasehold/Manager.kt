@@ -16,6 +16,8 @@ public class Manager private constructor(internal val handle: Handle) {
     /**
      * Creates an exclusive lock. The options are those of [Client.lock], and override the configuration.
      *
+     *     manager.lock("report:2031", wait = 5.seconds).withLock { compute() }
+     *
      * @throws InvalidInputException if the configuration has no store for the name, or gives it another type.
      */
     public fun lock(
@@ -90,6 +92,12 @@ public class Manager private constructor(internal val handle: Handle) {
     /**
      * Requests a release, and force-releases the leases that remain after [gracePeriod]. Cancelling the caller stops it.
      *
+     *     manager.revoke("report:2031", reason = "a deployment", gracePeriod = 30.seconds)
+     *
+     * @param name the lock's name.
+     * @param reason is shown to the holders, and written to the audit log.
+     * @param gracePeriod how long the holders have to release the lock.
+     * @param fencingToken affects only the holder with this token.
      * @throws UnsupportedException before the request is sent, if the configuration does not permit a force release.
      */
     public suspend fun revoke(
@@ -100,7 +108,11 @@ public class Manager private constructor(internal val handle: Handle) {
     ): RequestReleaseResult =
         handle.call(Protocol.revoke(ReleaseRequestSpec(name, reason, gracePeriod.toText(), fencingToken)), name)
 
-    /** Checks all stores concurrently, for at most 5 s. Returns the results, including failures, in name order. */
+    /**
+     * Checks all stores concurrently, for at most 5 s. Returns the results, including failures, in name order.
+     *
+     *     val unreachable = manager.health().filterNot { it.isReachable }.map { it.store }
+     */
     public suspend fun health(): List<StoreHealth> = handle.call(Protocol.checkHealth())
 
     /** Returns this process's use of a lock through this manager, or null if it is not in use. */
@@ -118,7 +130,12 @@ public class Manager private constructor(internal val handle: Handle) {
     /** Returns the statistics of all stores together. */
     public fun stats(): Stats = handle.callLocal(Protocol.getStats())
 
-    /** Closes the clients of all stores. See [Client.close]. */
+    /**
+     * Closes the clients of all stores. See [Client.close].
+     *
+     * @param timeout how long to wait for running work and its releases. The default is 1 s.
+     * @return whether every lease was released in time.
+     */
     public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =
         (handle.withEnclosingLeases() ?: handle).call(Protocol.close(timeout.toText()))
 
@@ -141,6 +158,8 @@ public class Manager private constructor(internal val handle: Handle) {
     public companion object {
         /**
          * Creates a manager from TOML text. See [Leasehold.connect] for the other parameters.
+         *
+         *     val manager = Manager.fromToml(Path.of("locks.toml").readText())
          *
          * @throws InvalidInputException if the configuration is invalid.
          */

@@ -43,7 +43,14 @@ internal fun MetricsOptions.toSpec(): MetricsSpec = MetricsSpec(
     reportInterval = reportInterval?.toText(),
 )
 
-/** The events of a client or a manager, for Java. See [Client.events]. It does not need to be closed. */
+/**
+ * The events of a client or a manager, for Java. See [Client.events]. It does not need to be closed.
+ *
+ *     BlockingLockEvents events = client.events();
+ *     for (LockEvent event = events.next(); event != null; event = events.next()) {
+ *         System.out.println(event.getKind() + " " + event.getLock());
+ *     }
+ */
 public class BlockingLockEvents internal constructor(private val events: EventStream<LockEvent>) {
     /** Waits for the next event. Returns null once the client is closed. An interrupt loses no event. */
     @Throws(InterruptedException::class)

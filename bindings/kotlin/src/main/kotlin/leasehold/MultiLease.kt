@@ -5,7 +5,11 @@ import kotlinx.coroutines.flow.Flow
 import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 
-/** The leases from [Client.acquireAll], in the order in which the locks were given. Each has its own fencing token. */
+/**
+ * The leases from [Client.acquireAll], in the order in which the locks were given. Each has its own fencing token.
+ *
+ *     client.withLocks(listOf(client.lock("a"), client.lock("b"))) { leases -> println(leases.map { it.fencingToken }) }
+ */
 public class MultiLease internal constructor(internal val combined: Lease) : AbstractList<Lease>() {
     override val size: Int get() = combined.parts.size
 

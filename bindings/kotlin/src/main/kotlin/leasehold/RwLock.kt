@@ -6,6 +6,10 @@ import leasehold.internal.Handle
  * A lock for many readers or one writer, from [Client.rwlock].
  *
  * Neither side starves. A new reader queues behind a waiting writer, and waiting readers are granted together.
+ *
+ *     val prices = client.rwlock("prices")
+ *     prices.read().withLock { readPrices() }
+ *     prices.write().withLock { lease -> save(row, lease.fencingToken) }
  */
 public class RwLock internal constructor(private val handle: Handle, private val spec: LockSpec) {
     /** The lock's name. */

@@ -7,6 +7,9 @@ import leasehold.internal.Handle
  *
  * While it has holders or waiters, a request with a different capacity throws [InvalidInputException]. Use [resize] to
  * change the capacity.
+ *
+ *     val exports = client.semaphore("exports", capacity = 10)
+ *     exports.permits().withLock { export() }
  */
 public class Semaphore internal constructor(
     private val handle: Handle,
@@ -29,6 +32,9 @@ public class Semaphore internal constructor(
      * Holders keep their permits. Waiters for more than [newCapacity] permits fail. Clients still configured with the old
      * capacity use the new one. The store forgets the old value after 12 to 24 hours without use.
      *
+     *     client.semaphore("exports", capacity = 10).resize(20)
+     *
+     * @param newCapacity the new number of permits, at least 1.
      * @throws InvalidInputException if the current capacity is not [capacity], for example after a concurrent resize.
      * @throws StoreUnavailableException if the outcome is unknown. It is safe to retry.
      */

@@ -8,7 +8,11 @@ import kotlinx.coroutines.flow.flow
 import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 
-/** The registry of a service's live instances, from [Client.service]. */
+/**
+ * The registry of a service's live instances, from [Client.service].
+ *
+ *     client.service("api").withRegistration(metadata = mapOf("address" to "10.0.0.7")) { serve() }
+ */
 public class Service internal constructor(
     internal val handle: Handle,
     /** The service's name. */
@@ -18,9 +22,11 @@ public class Service internal constructor(
      * Registers an instance until its lease ends. Release the result in `finally`, or use [withRegistration].
      *
      * @param id the instance's id, without a slash. The default is random.
+     * @param metadata what the instance publishes, such as its address.
      * @param ttl how long an instance that has crashed stays listed. The default is 30 s.
      * @param wait how long to wait if another instance has the same id. The default is unlimited.
      * @throws LockTimeoutException if the wait expires.
+     * @throws InvalidInputException if an argument is invalid, or the ids and metadata of all instances exceed 64 KiB.
      */
     public suspend fun register(
         id: String? = null,
@@ -41,10 +47,18 @@ public class Service internal constructor(
         return runWithLease(registration) { block(registration) }
     }
 
-    /** Returns the live instances, sorted by id. */
+    /**
+     * Returns the live instances, sorted by id.
+     *
+     *     val addresses = client.service("api").instances().map { it.metadataMap["address"] }
+     */
     public suspend fun instances(): List<ServiceInstance> = handle.call(Protocol.serviceList(name), name)
 
-    /** Emits the live instances, and the whole list again after each change. It may conflate changes, and never completes. */
+    /**
+     * Emits the live instances, and the whole list again after each change. It may conflate changes, and never completes.
+     *
+     *     client.service("api").watch().collect { instances -> println(instances.map { it.id }) }
+     */
     public fun watch(): Flow<List<ServiceInstance>> = flow { changes().use { emitAll(it.asFlow()) } }
 
     override fun toString(): String = "<Service ${quote(name)}>"

@@ -19,6 +19,12 @@ import leasehold.rootHandle
 /**
  * Records the highest fencing token of each resource in this process. The caller must serialize each validation with its
  * write. Use a [FencingTable] if the record must outlive the process.
+ *
+ *     val tokens = FencingValidator()
+ *     synchronized(tokens) {
+ *         tokens.validate("account:42", lease.fencingToken)
+ *         compute()
+ *     }
  */
 public class FencingValidator {
     private val handle = rootHandle.open(Protocol.openValidator())
@@ -26,6 +32,8 @@ public class FencingValidator {
     /**
      * Records [fencingToken] for [resource].
      *
+     * @param resource the name of what is written.
+     * @param fencingToken the writer's token, from 1 to 2^53 - 1.
      * @throws LockLostException with [LostReason.SUPERSEDED] if a higher token was recorded.
      */
     public fun validate(resource: String, fencingToken: Long): Unit =

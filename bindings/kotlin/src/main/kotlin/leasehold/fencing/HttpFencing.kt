@@ -8,7 +8,12 @@ import leasehold.Protocol
 import leasehold.callLocal
 import leasehold.rootHandle
 
-/** Carries a fencing token in an HTTP header. */
+/**
+ * Carries a fencing token in an HTTP header.
+ *
+ *     val headers = mapOf(HttpFencing.header to HttpFencing.format(lease)) // in the client
+ *     val token = HttpFencing.parse(headers.getValue(HttpFencing.header)).fencingToken // in the server
+ */
 public object HttpFencing {
     /** The header's name. */
     @JvmStatic

@@ -46,6 +46,11 @@ public enum class ParamStyle {
  *
  * Call [validate] first, in the same transaction as the writes. Its row lock then excludes other holders until the commit,
  * at any isolation level. With a driver other than JDBC, choose its [ParamStyle] and run the statements yourself.
+ *
+ * @param name the table's name.
+ * @param dialect the database.
+ * @param style the driver's placeholders. The default is that of JDBC.
+ * @throws InvalidInputException if the name is not an SQL identifier.
  */
 public class FencingTable @JvmOverloads constructor(
     name: String,

@@ -20,7 +20,11 @@ import leasehold.open
 import leasehold.rootHandle
 import leasehold.traceHook
 
-/** Spans for OpenTelemetry. The application must depend on `opentelemetry-api`. */
+/**
+ * Spans for OpenTelemetry. The application must depend on `opentelemetry-api`.
+ *
+ *     LeaseholdTracing.instrument(GlobalOpenTelemetry.get())
+ */
 public object LeaseholdTracing {
     /**
      * Traces the locks of all clients in this process.
