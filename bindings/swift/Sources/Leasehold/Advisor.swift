@@ -2,6 +2,10 @@ internal import LeaseholdNative
 
 /// Recommends a store and its settings, and explains requirements that contradict each other. It does no I/O.
 ///
+/// ```swift
+/// print(try advise(concurrency: 500, consistency: .strong).text)
+/// ```
+///
 /// - Parameters:
 ///   - concurrency: The peak number of acquires per second. The default is 100.
 ///   - consistency: What an overlap of holders does. The default is `session`.

@@ -4,6 +4,16 @@ internal import LeaseholdNative
 ///
 /// If a lock is busy, its caller then waits in the lock's queue. A lock that has an owner or is not fair is
 /// acquired without batching.
+///
+/// ```swift
+/// let batcher = try client.batcher()
+/// try await withThrowingTaskGroup(of: Void.self) { group in
+///     for id in 1...100 {
+///         group.addTask { try await batcher.withLock("order:\(id)") { _ in try await compute() } }
+///     }
+///     try await group.waitForAll()
+/// }
+/// ```
 public struct Batcher: Sendable {
     fileprivate let handle: Handle
 

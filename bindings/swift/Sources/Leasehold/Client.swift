@@ -13,6 +13,10 @@ public final class Client: Sendable {
 
     /// Creates a client. It connects on the first request; use ``ping()`` to check the store earlier.
     ///
+    /// ```swift
+    /// let client = try Client(url: "redis://localhost", retry: RetryPolicy(breakerThreshold: 5))
+    /// ```
+    ///
     /// - Parameters:
     ///   - url: A URL such as `redis://host`, `postgres://user@host/database`, `etcd://host`,
     ///     `sqlite:///path`, `memory://` (private to the client) or `memory://name` (shared within the
@@ -61,6 +65,11 @@ public final class Client: Sendable {
 
     /// Creates an exclusive lock. The store is not contacted, and nothing is validated, until it is acquired.
     ///
+    /// ```swift
+    /// let lock = client.lock("invoice:42", ttl: .seconds(10), wait: .seconds(5))
+    /// try await lock.withLock { lease in try await save(row, fencingToken: lease.fencingToken) }
+    /// ```
+    ///
     /// - Parameters:
     ///   - name: 1 to 1,024 bytes of UTF-8.
     ///   - ttl: How long the lease lasts without a renewal, from 10 ms to 365 days. The default is 30 s.
@@ -72,7 +81,24 @@ public final class Client: Sendable {
 
     /// Runs `body` while holding a lock, and cancels it if the lease is lost.
     ///
-    /// See ``lock(_:ttl:wait:options:)`` for the parameters, and ``Lock/withLock(isolation:_:)`` for the errors.
+    /// See ``Lock/withLock(isolation:_:)`` for the details.
+    ///
+    /// ```swift
+    /// try await client.withLock("invoice:42", wait: .seconds(5)) { lease in
+    ///     try await save(row, fencingToken: lease.fencingToken)
+    /// }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: 1 to 1,024 bytes of UTF-8.
+    ///   - ttl: How long the lease lasts without a renewal, from 10 ms to 365 days. The default is 30 s.
+    ///   - wait: How long an acquire waits, from zero to 365 days. The default is unlimited.
+    ///   - options: The less common options.
+    ///   - isolation: The actor on which `body` runs. The default is the caller's.
+    ///   - body: The work.
+    /// - Returns: The result of `body`.
+    /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires, ``LockError/Code/lockLost`` if the lease was lost,
+    ///   or the error of `body`.
     public func withLock<Value: Sendable>(
         _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init(),
         isolation: isolated (any Actor)? = #isolation, _ body: (Lease) async throws -> Value
@@ -81,6 +107,10 @@ public final class Client: Sendable {
     }
 
     /// Creates a read-write lock. See ``lock(_:ttl:wait:options:)`` for the parameters.
+    ///
+    /// ```swift
+    /// try await client.rwlock("prices").read.withLock { _ in try await readPrices() }
+    /// ```
     public func rwlock(
         _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
     ) -> RWLock {
@@ -88,6 +118,10 @@ public final class Client: Sendable {
     }
 
     /// Creates a semaphore with `capacity` permits. See ``lock(_:ttl:wait:options:)`` for the other parameters.
+    ///
+    /// ```swift
+    /// try await client.semaphore("exports", capacity: 10).permits(3).withLock { _ in try await export() }
+    /// ```
     public func semaphore(
         _ name: String, capacity: Int, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
     ) -> Semaphore {
@@ -96,6 +130,12 @@ public final class Client: Sendable {
 
     /// Takes over the lease that ``Lease/detach()`` turned into a ticket, and keeps its fencing token.
     ///
+    /// ```swift
+    /// let lease = try await client.resume(ticket)
+    /// await lease.release()
+    /// ```
+    ///
+    /// - Parameter ticket: The result of ``Lease/detach()``, from any process. It works once.
     /// - Throws: ``LockError/Code/lockLost`` if the ticket was used or has expired, or
     ///   ``LockError/Code/invalidInput`` if it is malformed or was altered.
     public func resume(_ ticket: String) async throws -> Lease {
@@ -103,6 +143,10 @@ public final class Client: Sendable {
     }
 
     /// Calls ``resume(_:)``, runs `body`, and releases the lease, like ``Lock/withLock(isolation:_:)``.
+    ///
+    /// ```swift
+    /// try await client.withResumed(ticket) { lease in try await save(row, fencingToken: lease.fencingToken) }
+    /// ```
     public func withResumed<Value: Sendable>(
         _ ticket: String, isolation: isolated (any Actor)? = #isolation, _ body: (Lease) async throws -> Value
     ) async throws -> Value {
@@ -111,6 +155,13 @@ public final class Client: Sendable {
     }
 
     /// Creates a new owner, without contacting the store.
+    ///
+    /// ```swift
+    /// let options = LockOptions(owner: client.newOwner())
+    /// try await client.withLock("a", options: options) { _ in
+    ///     try await client.withLock("a", options: options) { _ in print("re-entered") }
+    /// }
+    /// ```
     public func newOwner() -> Owner {
         Owner(handle.callInfallible(Messages.newOwner()))!
     }
@@ -118,6 +169,10 @@ public final class Client: Sendable {
     // MARK: Coordination
 
     /// Creates a leader election. See ``lock(_:ttl:wait:options:)``. A campaign with an owner is rejected.
+    ///
+    /// ```swift
+    /// let election = client.election("primary", ttl: .seconds(10))
+    /// ```
     public func election(
         _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
     ) -> Election {
@@ -126,7 +181,15 @@ public final class Client: Sendable {
 
     /// Creates a latch that opens when it has been counted down by `count`, through at most about 2,000 latch values.
     ///
-    /// The store keeps the latch for `retention` after it has opened: at least a minute, by default an hour.
+    /// ```swift
+    /// let loaded = try client.countDownLatch("loaded:run-17", count: 3)
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: The latch's name. Give each run its own, because a latch opens only once.
+    ///   - count: The initial count. All clients must use the same.
+    ///   - retention: How long the store keeps the latch after it has opened: at least a minute, by default an hour.
+    /// - Throws: ``LockError/Code/invalidInput`` if a number is negative.
     public func countDownLatch(_ name: String, count: Int, retention: Duration? = nil) throws -> CountDownLatch {
         let spec = Messages.openLatch(name: name, count: count, retention: retention?.text)
         return CountDownLatch(handle: try handle.open(spec, lock: name), name: name)
@@ -134,7 +197,15 @@ public final class Client: Sendable {
 
     /// Creates a double barrier for up to 100 parties.
     ///
-    /// A member that has crashed still counts as present for `ttl`, by default 30 s. ``inspect(_:)`` shows the `note`.
+    /// ```swift
+    /// let barrier = client.doubleBarrier("step", parties: 3)
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: 1 to 1,024 bytes of UTF-8.
+    ///   - parties: The number of members that enter and leave together.
+    ///   - ttl: How long a member that has crashed still counts as present. The default is 30 s.
+    ///   - note: Free text that ``inspect(_:)`` shows, at most 256 bytes.
     public func doubleBarrier(_ name: String, parties: Int, ttl: Duration? = nil, note: String? = nil) -> DoubleBarrier {
         DoubleBarrier(lock: lock(name, ttl: ttl, options: LockOptions(note: note)), parties: parties)
     }
@@ -145,6 +216,10 @@ public final class Client: Sendable {
     ///
     /// A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the oldest, and
     /// ``LockEvent/dropped`` of its next event has their number.
+    ///
+    /// ```swift
+    /// for try await event in try client.events() { print(event.kind, event.lock ?? "") }
+    /// ```
     public func events() throws -> EventStream<LockEvent> { try handle.lockEvents() }
 
     /// Returns the metrics in the Prometheus text format. `docs/metrics.md` lists them.
@@ -159,11 +234,21 @@ public final class Client: Sendable {
     public var deadlockStats: DeadlockStats { handle.callInfallible(Messages.getDeadlockStats()) }
 
     /// Checks that the store responds.
+    ///
+    /// - Throws: ``LockError/Code/storeUnavailable`` if it does not, or ``LockError/Code/storeFailed`` if it rejects
+    ///   the client, for example because of a wrong password.
     public func ping() async throws {
         try await handle.call(Messages.ping())
     }
 
     /// Returns a snapshot of a lock's holders and waiters.
+    ///
+    /// ```swift
+    /// let hosts = try await client.inspect("invoice:42").holders.map(\.client.host)
+    /// ```
+    ///
+    /// - Parameter name: The lock's name.
+    /// - Throws: ``LockError/Code/storeUnavailable`` if the store does not respond.
     public func inspect(_ name: String) async throws -> LockInfo {
         try await handle.call(Messages.inspect(name: name), lock: name)
     }
@@ -175,7 +260,15 @@ public final class Client: Sendable {
 
     /// Returns up to `limit` locks that are held or waited for and whose names start with `prefix`, in name order.
     ///
-    /// For the next page, pass the last name as `after`.
+    /// ```swift
+    /// let names = try await client.list(prefix: "invoice:").map(\.name)
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - prefix: The start of the names. The default matches all.
+    ///   - after: The last name of the previous page.
+    ///   - limit: The most locks in the result.
+    /// - Throws: ``LockError/Code/storeUnavailable`` if the store does not respond.
     public func list(prefix: String = "", after: String? = nil, limit: Int = 100) async throws -> [LockInfo] {
         try await handle.call(Messages.listLocks(prefix: prefix, limit: limit, after: after))
     }
@@ -185,6 +278,10 @@ public final class Client: Sendable {
     /// A holder learns of it at its next renewal, and until then only fencing stops its writes. Consider
     /// ``requestRelease(_:reason:gracePeriod:fencingToken:)`` first.
     ///
+    /// ```swift
+    /// try await client.forceRelease("invoice:42", reason: "its host is stuck")
+    /// ```
+    ///
     /// - Parameters:
     ///   - name: The lock's name.
     ///   - reason: The text for the audit log.
@@ -192,6 +289,7 @@ public final class Client: Sendable {
     ///   - foreign: On Redis, allows deleting another library's lock. Otherwise a key that leasehold did
     ///     not write throws ``LockError/Code/invalidInput``, because it may hold application data.
     /// - Returns: The fencing token of the first lease that was ended, or nil if there was none.
+    /// - Throws: ``LockError/Code/storeUnavailable`` if the store does not respond.
     @discardableResult
     public func forceRelease(
         _ name: String, reason: String, fencingToken: Int? = nil, foreign: Bool = false
@@ -204,6 +302,18 @@ public final class Client: Sendable {
     ///
     /// A holder receives the request through ``Lease/releaseRequests``, and may ignore it. If the task is
     /// cancelled, the request stays in effect until the grace period ends.
+    ///
+    /// ```swift
+    /// let result = try await client.requestRelease("import", reason: "a deployment", gracePeriod: .seconds(30))
+    /// if result.status == .stillHeld { print("the holder did not stop") }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: The lock's name.
+    ///   - reason: The text for the holders and the audit log.
+    ///   - gracePeriod: How long to wait for the release.
+    ///   - fencingToken: Asks only the holder with this token.
+    /// - Throws: ``LockError/Code/unsupported`` if the store does not support release requests.
     public func requestRelease(
         _ name: String, reason: String, gracePeriod: Duration, fencingToken: Int? = nil
     ) async throws -> RequestReleaseResult {
@@ -219,6 +329,13 @@ public final class Client: Sendable {
     ///
     /// A lease that remains is then reported as lost and no longer renewed. Its lock is freed when its holder releases
     /// it, or else when it expires.
+    ///
+    /// ```swift
+    /// if try await !client.close(timeout: .seconds(10)) { print("some work did not finish") }
+    /// ```
+    ///
+    /// - Parameter timeout: How long to wait for running work and its releases.
+    /// - Throws: ``LockError/Code/invalidInput`` if the timeout is negative.
     @discardableResult
     public func close(timeout: Duration = .seconds(1)) async throws -> Bool {
         try await handle.withEnclosingLeases().call(Messages.close(timeout: timeout.text), cancellable: false)

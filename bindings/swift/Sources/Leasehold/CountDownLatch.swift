@@ -4,6 +4,12 @@ internal import LeaseholdNative
 ///
 /// Reuse this value for repeated calls, because the store keeps a record for each one that is created,
 /// to make retries idempotent. The name can be reused after the retention time.
+///
+/// ```swift
+/// let loaded = try client.countDownLatch("loaded:run-17", count: 3)
+/// try await loaded.countDown()  // in each of three workers
+/// try await loaded.wait(timeout: .seconds(600))  // in the coordinator
+/// ```
 public struct CountDownLatch: Sendable {
     let handle: Handle
 
@@ -14,6 +20,7 @@ public struct CountDownLatch: Sendable {
     ///
     /// It takes effect even if the task is cancelled.
     ///
+    /// - Parameter count: How much to subtract, at least 1.
     /// - Throws: ``LockError/Code/invalidInput`` if `count` is not positive, or the name is in use with
     ///   another count or as another type.
     @discardableResult
@@ -26,8 +33,9 @@ public struct CountDownLatch: Sendable {
         try await handle.call(Messages.latchCount(), lock: name)
     }
 
-    /// Waits until the latch is open, by default without a limit.
+    /// Waits until the latch is open.
     ///
+    /// - Parameter timeout: The longest wait. The default is unlimited.
     /// - Throws: ``LockError/Code/lockTimeout`` if the timeout expires.
     public func wait(timeout: Duration? = nil) async throws {
         try await handle.call(Messages.awaitLatch(wait: timeout?.text), lock: name)

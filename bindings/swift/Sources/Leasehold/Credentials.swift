@@ -22,6 +22,10 @@ public struct Credentials: Sendable, CustomStringConvertible, CustomReflectable 
 ///
 /// It is called for each new connection, in a detached task, and possibly concurrently. If it throws or takes more than
 /// 4 s, the store counts as unavailable. Only the error's type is reported, because its value may contain a secret.
+///
+/// ```swift
+/// let client = try Client(url: "rediss://locks@host") { Credentials(password: try await fetchToken()) }
+/// ```
 public typealias CredentialsProvider = @Sendable () async throws -> Credentials
 
 extension Handle {

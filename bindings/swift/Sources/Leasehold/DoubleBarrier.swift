@@ -1,6 +1,10 @@
 internal import LeaseholdNative
 
 /// A reusable barrier that its parties enter and leave together, from ``Client/doubleBarrier(_:parties:ttl:note:)``.
+///
+/// ```swift
+/// try await client.doubleBarrier("step", parties: 3).withBarrier(wait: .seconds(60)) { _ in try await compute() }
+/// ```
 public struct DoubleBarrier: Sendable {
     let lock: Lock
 
@@ -10,10 +14,11 @@ public struct DoubleBarrier: Sendable {
     /// The barrier's name.
     public var name: String { lock.name }
 
-    /// Waits until all parties have arrived, by default without a limit. A cancelled task withdraws.
+    /// Waits until all parties have arrived. A cancelled task withdraws.
     ///
     /// Call ``BarrierGuard/leave(wait:)`` afterwards, or use ``withBarrier(wait:isolation:_:)``.
     ///
+    /// - Parameter wait: The longest wait. The default is unlimited.
     /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires. ``LockError/Code/invalidInput`` if
     ///   an option is invalid, or the name is in use with other parties or as another type.
     public func enter(wait: Duration? = nil) async throws -> BarrierGuard {
@@ -27,6 +32,13 @@ public struct DoubleBarrier: Sendable {
     ///
     /// If the body throws, it leaves without waiting for the other members. A loss is handled as in
     /// ``Lock/withLock(isolation:_:)``.
+    ///
+    /// - Parameters:
+    ///   - wait: The longest wait. The default is unlimited.
+    ///   - isolation: The actor on which `body` runs. The default is the caller's.
+    ///   - body: The work.
+    /// - Throws: ``LockError/Code/lockTimeout`` if a wait expires, ``LockError/Code/lockLost`` if the lease was lost,
+    ///   or the error of `body`.
     public func withBarrier<Value: Sendable>(
         wait: Duration? = nil, isolation: isolated (any Actor)? = #isolation,
         _ body: (BarrierGuard) async throws -> Value
@@ -44,9 +56,10 @@ public struct DoubleBarrier: Sendable {
 public final class BarrierGuard: Lease, @unchecked Sendable {
     /// Leaves the barrier, and waits until all members have left or their leases have expired.
     ///
-    /// The wait is unlimited by default. The member has left even after a timeout or a cancellation.
+    /// The member has left even after a timeout or a cancellation.
     /// Call it again to continue waiting.
     ///
+    /// - Parameter wait: The longest wait. The default is unlimited.
     /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires. ``LockError/Code/lockLost`` if the
     ///   lease was lost, so the other members may have continued without this one.
     public func leave(wait: Duration? = nil) async throws {

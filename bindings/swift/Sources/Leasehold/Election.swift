@@ -18,6 +18,7 @@ public struct Election: Sendable {
 
     /// Waits to become the leader, and publishes `value`. Cancellation is handled as in ``Lock/acquire()``.
     ///
+    /// - Parameter value: What observers see, at most 60 KiB.
     /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires. ``LockError/Code/invalidInput`` if
     ///   an option or the value is invalid, or the name is in use as another type.
     public func campaign(_ value: Data) async throws -> Leadership {
@@ -25,6 +26,11 @@ public struct Election: Sendable {
     }
 
     /// Waits to become the leader, and publishes `value` as UTF-8.
+    ///
+    /// ```swift
+    /// let leadership = try await election.campaign("10.0.0.7:5432")
+    /// await leadership.resign()
+    /// ```
     public func campaign(_ value: String = "") async throws -> Leadership {
         try await campaign(Data(value.utf8))
     }
@@ -41,6 +47,13 @@ public struct Election: Sendable {
     }
 
     /// Campaigns, runs `body`, and resigns. A loss is handled as in ``Lock/withLock(isolation:_:)``.
+    ///
+    /// - Parameters:
+    ///   - value: What observers see, at most 60 KiB.
+    ///   - isolation: The actor on which `body` runs. The default is the caller's.
+    ///   - body: The leader's work.
+    /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires, ``LockError/Code/lockLost`` if the leadership was
+    ///   lost, or the error of `body`.
     public func withLeadership<Value: Sendable>(
         _ value: Data, isolation: isolated (any Actor)? = #isolation, _ body: (Leadership) async throws -> Value
     ) async throws -> Value {
@@ -56,6 +69,12 @@ public struct Election: Sendable {
     }
 
     /// Returns the current leader, or nil if there is none.
+    ///
+    /// ```swift
+    /// print(try await election.leader()?.text ?? "no leader")
+    /// ```
+    ///
+    /// - Throws: ``LockError/Code/storeUnavailable`` if the store does not respond.
     public func leader() async throws -> Leader? {
         try await lock.handle.call(Messages.getLeader(name: name), lock: name)
     }
@@ -65,6 +84,10 @@ public struct Election: Sendable {
     /// Rapid changes may be conflated. A crashed or force-released leader is reported when its lease
     /// would have expired, or when the next one is elected. The sequence never finishes, and throws if
     /// the store is unavailable for 15 s.
+    ///
+    /// ```swift
+    /// for try await leader in election.observe() { print(leader?.text ?? "no leader") }
+    /// ```
     public func observe() -> EventStream<Leader?> {
         EventStream(lock: name) { try lock.handle.subscribe(Messages.leaderChanges(name: name), lock: name) }
     }
@@ -77,6 +100,7 @@ public final class Leadership: Lease, @unchecked Sendable {
 
     /// Publishes a new value. After a store error, observers may see either value.
     ///
+    /// - Parameter value: What observers see, at most 60 KiB.
     /// - Throws: ``LockError/Code/lockLost`` if the leadership has ended.
     public func proclaim(_ value: Data) async throws {
         try await state.handle.call(Messages.proclaim(value: value), lock: name)

@@ -7,6 +7,13 @@ internal import LeaseholdNative
 ///
 /// Deinitializing a lease never releases it, because Swift may do that while the critical section is
 /// still running. An unreachable lease stays held and renewed, and a warning is logged.
+///
+/// ```swift
+/// try await client.withLock("import") { lease in
+///     try lease.check(minRemaining: .seconds(5))
+///     try await save(row, fencingToken: lease.fencingToken)
+/// }
+/// ```
 public class Lease: @unchecked Sendable, CustomStringConvertible {
     // The conformance is unchecked only because the class has subclasses. None has mutable state.
     let state: LeaseState
@@ -62,12 +69,21 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     /// It includes earlier requests that are still in effect. The holder decides whether to release.
     /// Each request goes to one consumer. Iterating adds a read of the store to every renewal, and
     /// throws ``LockError/Code/unsupported`` if the store does not support release requests.
+    ///
+    /// ```swift
+    /// for try await request in lease.releaseRequests { print("stopping because of \(request.reason)") }
+    /// ```
     public var releaseRequests: EventStream<ReleaseRequest> {
         EventStream(lock: name, subscribe: state.releaseRequests)
     }
 
     /// Checks that the lease is valid for at least `minRemaining`.
     ///
+    /// ```swift
+    /// try lease.check(minRemaining: .seconds(5))  // before a step that takes up to 5 s
+    /// ```
+    ///
+    /// - Parameter minRemaining: How long the lease must stay valid without a renewal.
     /// - Throws: ``LockError/Code/lockLost`` if it is not.
     public func check(minRemaining: Duration = .zero) throws {
         try state.handle.callLocal(Messages.check(minRemaining: minRemaining.text), lock: name)
@@ -77,6 +93,11 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     ///
     /// This also works for a non-renewing lease. It never shortens the current deadline.
     ///
+    /// ```swift
+    /// try await lease.extend(ttl: .seconds(300))
+    /// ```
+    ///
+    /// - Parameter ttl: The new ttl, from 10 ms to 365 days, counted from now.
     /// - Throws: ``LockError/Code/lockLost`` if the lease has ended.
     public func extend(ttl: Duration) async throws {
         try await state.handle.call(Messages.extend(ttl: ttl.text), lock: name)
@@ -87,6 +108,14 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     /// After a store error it is a read lease that may exclude other readers until it is released or
     /// downgraded again.
     ///
+    /// ```swift
+    /// try await client.rwlock("prices").write.withLock { lease in
+    ///     try await save(row, fencingToken: lease.fencingToken)
+    ///     try await lease.downgrade()
+    ///     try await readPrices()
+    /// }
+    /// ```
+    ///
     /// - Throws: ``LockError/Code/invalidInput`` if the lease holds permits, or
     ///   ``LockError/Code/lockLost`` if it has ended.
     public func downgrade() async throws {
@@ -95,6 +124,13 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
 
     /// Turns the only read lease into a write lease, with a new fencing token.
     ///
+    /// ```swift
+    /// try await client.rwlock("prices").read.withLock { lease in
+    ///     try await lease.upgrade()
+    ///     try await save(row, fencingToken: lease.fencingToken)
+    /// }
+    /// ```
+    ///
     /// - Throws: ``LockError/Code/deadlock`` if there are other readers, because two upgrades would
     ///   wait for each other forever. The lease is then still a read lease.
     public func upgrade() async throws {
@@ -102,6 +138,13 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     }
 
     /// Restarts the ``LockOptions/maxHold`` timer.
+    ///
+    /// ```swift
+    /// for row in rows {
+    ///     try await save(row, fencingToken: lease.fencingToken)
+    ///     try lease.touch()
+    /// }
+    /// ```
     public func touch() throws {
         try state.handle.callLocal(Messages.touch(), lock: name)
     }
@@ -116,6 +159,10 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     /// The lock stays held for one ttl, so call ``extend(ttl:)`` first if the ticket may wait longer.
     /// Leaving a `withLock` body afterwards does nothing. After a store error or a cancellation, the
     /// lock is released or expires.
+    ///
+    /// ```swift
+    /// let ticket = try await client.lock("export", ttl: .seconds(300)).acquire().detach()
+    /// ```
     ///
     /// - Throws: ``LockError/Code/lockLost`` if the lease has ended. ``LockError/Code/unsupported`` if
     ///   it is re-entered or not fair, or its `minHold` has not passed; it then stays held.
@@ -135,6 +182,12 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     ///
     /// It is safe to call repeatedly, and never affects another holder's lease. If the store does not
     /// respond within one second, the release continues in the background.
+    ///
+    /// ```swift
+    /// if await lease.release() == .lost { print("another holder may have overlapped") }
+    /// ```
+    ///
+    /// - Returns: The outcome, which is ``ReleaseStatus/lost`` if the lease had been lost.
     @discardableResult
     public func release() async -> ReleaseStatus {
         await state.release()

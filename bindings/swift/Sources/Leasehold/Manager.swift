@@ -30,6 +30,10 @@ public final class Manager: Sendable {
     /// Creates an exclusive lock. The parameters are those of ``Client/lock(_:ttl:wait:options:)``, and
     /// override the configuration.
     ///
+    /// ```swift
+    /// try await manager.lock("report:2031", wait: .seconds(5)).withLock { _ in try await compute() }
+    /// ```
+    ///
     /// - Throws: ``LockError/Code/invalidInput`` if the configuration has no store for the name, or gives it another type.
     public func lock(
         _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
@@ -95,6 +99,15 @@ public final class Manager: Sendable {
 
     /// Requests a release, and force-releases the leases that remain after `gracePeriod`. Cancelling the task stops it.
     ///
+    /// ```swift
+    /// try await manager.revoke("report:2031", reason: "a deployment", gracePeriod: .seconds(30))
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - name: The lock's name.
+    ///   - reason: The text for the holders and the audit log.
+    ///   - gracePeriod: How long the holders have to release the lock.
+    ///   - fencingToken: Affects only the holder with this token.
     /// - Throws: ``LockError/Code/unsupported`` before the request is sent, if the configuration does not
     ///   permit a force release.
     @discardableResult
@@ -106,6 +119,10 @@ public final class Manager: Sendable {
     }
 
     /// Checks all stores concurrently, for at most 5 s. Returns the results, including failures, in name order.
+    ///
+    /// ```swift
+    /// let unreachable = try await manager.health().filter { !$0.isReachable }.map(\.store)
+    /// ```
     public func health() async throws -> [StoreHealth] {
         try await handle.call(Messages.checkHealth())
     }
@@ -130,6 +147,9 @@ public final class Manager: Sendable {
     public func stats() throws -> Stats { try handle.callLocal(Messages.getStats()) }
 
     /// Closes the clients of all stores. See ``Client/close(timeout:)``.
+    ///
+    /// - Parameter timeout: How long to wait for running work and its releases.
+    /// - Returns: Whether every lease was released in time.
     @discardableResult
     public func close(timeout: Duration = .seconds(1)) async throws -> Bool {
         try await handle.withEnclosingLeases().call(Messages.close(timeout: timeout.text), cancellable: false)

@@ -1,6 +1,12 @@
 internal import LeaseholdNative
 
 /// The leases from ``Client/acquireAll(_:wait:)``, in the order of the locks. Each has its own fencing token.
+///
+/// ```swift
+/// try await client.withLocks([client.lock("a"), client.lock("b")]) { leases in
+///     print(try leases.map { try $0.fencingToken })
+/// }
+/// ```
 public struct MultiLease: Sendable, RandomAccessCollection {
     fileprivate let combined: Lease
     private let leases: [Lease]
@@ -49,6 +55,11 @@ extension Client {
     /// Busy locks are awaited in name order, so overlapping calls cannot deadlock. After a failure or a
     /// cancellation, none of the locks is held.
     ///
+    /// ```swift
+    /// let leases = try await client.acquireAll([client.lock("account:1"), client.lock("account:2")], wait: .seconds(5))
+    /// await leases.release()
+    /// ```
+    ///
     /// - Parameters:
     ///   - locks: The locks. Their own waits are ignored.
     ///   - wait: The total wait. The default is unlimited.
@@ -60,6 +71,10 @@ extension Client {
     }
 
     /// Acquires all locks without waiting. Returns nil if one is busy.
+    ///
+    /// - Parameter locks: Up to 1,000 locks of this client.
+    /// - Throws: ``LockError/Code/invalidInput`` if a name is repeated, a lock is invalid, or it belongs to another
+    ///   client.
     public func tryAcquireAll(_ locks: [Lock]) async throws -> MultiLease? {
         let message = Messages.acquireAll(locks: try specs(of: locks), tryOnly: true)
         return try await handle.tryAcquire(message, lock: names(of: locks), wrap: MultiLease.init)
@@ -67,6 +82,13 @@ extension Client {
 
     /// Tries each lock independently, in one request.
     ///
+    /// ```swift
+    /// for case .success(let lease?) in try await client.tryAcquireEach([client.lock("row:1"), client.lock("row:2")]) {
+    ///     await lease.release()
+    /// }
+    /// ```
+    ///
+    /// - Parameter locks: Locks of this client.
     /// - Returns: One result per lock: its lease, nil if it is busy, or an error.
     /// - Throws: ``LockError/Code/invalidInput`` if a name is repeated, or a lock belongs to another client.
     public func tryAcquireEach(_ locks: [Lock]) async throws -> [Result<Lease?, LockError>] {
@@ -81,6 +103,20 @@ extension Client {
     /// Acquires all locks, runs `body`, and releases them, like ``Lock/withLock(isolation:_:)``.
     ///
     /// Losing any of the leases cancels the body.
+    ///
+    /// ```swift
+    /// try await client.withLocks([client.lock("account:1"), client.lock("account:2")]) { leases in
+    ///     try await transfer(leases[0].fencingToken, leases[1].fencingToken)
+    /// }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - locks: Up to 1,000 locks of this client, in the order of the leases.
+    ///   - wait: The total wait. The default is unlimited.
+    ///   - isolation: The actor on which `body` runs. The default is the caller's.
+    ///   - body: The work.
+    /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires, ``LockError/Code/lockLost`` if a lease was lost,
+    ///   or the error of `body`.
     public func withLocks<Value: Sendable>(
         _ locks: [Lock], wait: Duration? = nil, isolation: isolated (any Actor)? = #isolation,
         _ body: (MultiLease) async throws -> Value

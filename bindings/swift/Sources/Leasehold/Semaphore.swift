@@ -2,6 +2,11 @@
 ///
 /// While it has holders or waiters, a request with a different capacity throws
 /// ``LockError/Code/invalidInput``. Use ``resize(to:)`` to change the capacity.
+///
+/// ```swift
+/// let exports = client.semaphore("exports", capacity: 10)
+/// try await exports.permits().withLock { _ in try await export() }
+/// ```
 public struct Semaphore: Sendable {
     let lock: Lock
 
@@ -27,6 +32,11 @@ public struct Semaphore: Sendable {
     /// configured with the old capacity use the new one. The store forgets the old value after 12 to 24
     /// hours without use.
     ///
+    /// ```swift
+    /// try await client.semaphore("exports", capacity: 10).resize(to: 20)
+    /// ```
+    ///
+    /// - Parameter newCapacity: The new number of permits, at least 1.
     /// - Throws: ``LockError/Code/invalidInput`` if the current capacity is not ``capacity``.
     ///   ``LockError/Code/storeUnavailable`` if the outcome is unknown; it is then safe to retry.
     @discardableResult

@@ -1,6 +1,10 @@
 internal import LeaseholdNative
 
 /// The registry of a service's instances. An instance is listed until it deregisters or its lease ends.
+///
+/// ```swift
+/// try await client.service("api").withRegistration(metadata: ["address": "10.0.0.7"]) { _ in try await compute() }
+/// ```
 public struct Service: Sendable {
     fileprivate let handle: Handle
 
@@ -35,6 +39,12 @@ public struct Service: Sendable {
     }
 
     /// Returns the live instances, sorted by id.
+    ///
+    /// ```swift
+    /// let addresses = try await client.service("api").instances().compactMap { $0["address"] }
+    /// ```
+    ///
+    /// - Throws: ``LockError/Code/storeUnavailable`` if the store does not respond.
     public func instances() async throws -> [ServiceInstance] {
         try await handle.call(Messages.serviceList(name: name), lock: name)
     }
@@ -42,6 +52,10 @@ public struct Service: Sendable {
     /// Emits the live instances, and then the whole list again after each change.
     ///
     /// Rapid changes may be conflated. The sequence never finishes.
+    ///
+    /// ```swift
+    /// for try await instances in client.service("api").watch() { print(instances.map(\.id)) }
+    /// ```
     public func watch() -> EventStream<[ServiceInstance]> {
         EventStream(lock: name) { try handle.subscribe(Messages.serviceChanges(name: name), lock: name) }
     }

@@ -5,6 +5,11 @@ internal import LeaseholdNative
 /// A holder can be paused between checking its lease and writing, so the resource must check the token.
 /// The check and the write must be atomic: call ``validate(_:fencingToken:)`` on the actor that writes,
 /// with no `await` in between. Use a ``FencingTable`` if the record must outlive the process.
+///
+/// ```swift
+/// let tokens = FencingValidator()
+/// try tokens.validate("account:42", fencingToken: lease.fencingToken)
+/// ```
 public final class FencingValidator: Sendable {
     private let handle = try! Handle.root.open(Messages.openValidator())
 
@@ -13,6 +18,9 @@ public final class FencingValidator: Sendable {
 
     /// Records a token for a resource.
     ///
+    /// - Parameters:
+    ///   - resource: The name of what is written.
+    ///   - fencingToken: The writer's token, from 1 to 2^53 - 1.
     /// - Throws: ``LockError/Code/lockLost`` with ``LostReason/superseded`` if a higher token was recorded.
     public func validate(_ resource: String, fencingToken: Int) throws {
         try handle.callLocal(Messages.validateToken(resource: resource, fencingToken: checkedToken(fencingToken)))

@@ -1,6 +1,11 @@
 internal import LeaseholdNative
 
 /// Carries a fencing token in an HTTP header.
+///
+/// ```swift
+/// let value = try HTTPFencing.format(lease)  // the client sends it as `HTTPFencing.header`
+/// let token = try HTTPFencing.parse(value).fencingToken  // in the server
+/// ```
 public enum HTTPFencing {
     /// The header's name.
     public static var header: String { fencingConstants.httpHeader }

@@ -36,6 +36,10 @@ public struct FencingTable: Sendable {
 
     /// Creates the statements for a table.
     ///
+    /// - Parameters:
+    ///   - name: The table's name.
+    ///   - dialect: The database.
+    ///   - parameterStyle: The driver's placeholders.
     /// - Throws: ``LockError/Code/invalidInput`` if the name is not an SQL identifier.
     public init(_ name: String, dialect: SQLDialect, parameterStyle: SQLParameterStyle = .questionMark) throws {
         sql = try Handle.root.callLocal(
