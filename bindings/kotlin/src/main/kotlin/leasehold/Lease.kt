@@ -15,7 +15,7 @@ import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 import leasehold.internal.Operation
 
-private val CLEANER: Cleaner = Cleaner.create()
+internal val CLEANER: Cleaner = Cleaner.create()
 
 /** Keeps leases reachable while a callback or a collector waits for their end. */
 private val ROOTS: MutableSet<Any> = ConcurrentHashMap.newKeySet()

@@ -1,12 +1,15 @@
 package leasehold
 
-import java.util.concurrent.atomic.AtomicLong
+import java.util.Collections
+import java.util.WeakHashMap
 
 /**
  * A thread's lease of a [JavaLock]. It is released when the thread has undone all its acquisitions, and all transactions that
  * use it have completed. It is synchronized, because JTA may complete a transaction on another thread.
  */
 internal class Hold(val lease: Lease, private val table: ThreadHolds) {
+    val thread: Thread = Thread.currentThread()
+
     private var acquisitions = 1L
     private var transactions = 0
 
@@ -81,30 +84,45 @@ internal class Hold(val lease: Lease, private val table: ThreadHolds) {
     }
 }
 
-/**
- * The locks that each thread holds, by name. Each method applies to the current thread. A thread can re-enter a lock through
- * any [JavaLock] that shares this table.
- *
- * Only its thread refers to a hold. If the thread dies, the lease becomes unreachable, and is reported like any other.
- */
+/** The locks that each thread holds, by name. A thread can re-enter a lock through any [JavaLock] that shares this table. */
 internal class ThreadHolds {
-    private val holds = ThreadLocal<MutableMap<String, Hold>>()
+    /** Its monitor also makes an unlock happen-before the next acquisition, as Java's `Lock` requires. */
+    private val holds = Collections.synchronizedMap(HashMap<Pair<Thread, String>, Hold>())
 
-    /** Makes an unlock happen-before the next acquisition, as Java's `Lock` requires. */
-    private val handOffs = AtomicLong()
+    /** Returns the current thread's hold. */
+    operator fun get(name: String): Hold? = holds[Thread.currentThread() to name]
 
-    operator fun get(name: String): Hold? = holds.get()?.get(name)
-
+    /** Records a lease of the current thread. */
     fun add(lease: Lease): Hold {
-        handOffs.get()
-        val byName = holds.get() ?: HashMap<String, Hold>().also(holds::set)
-        return Hold(lease, this).also { byName[lease.name] = it }
+        val hold = Hold(lease, this)
+        holds[hold.thread to lease.name] = hold
+        EXIT_WATCH.get().holds.add(hold)
+        return hold
     }
 
     fun remove(hold: Hold) {
-        handOffs.incrementAndGet()
-        val byName = holds.get() ?: return
-        byName.remove(hold.lease.name, hold)
-        if (byName.isEmpty()) holds.remove()
+        holds.remove(hold.thread to hold.lease.name, hold)
+    }
+}
+
+private val EXIT_WATCH: ThreadLocal<ExitWatch> = ThreadLocal.withInitial(::ExitWatch)
+
+/** Warns of the locks that a thread left locked. It becomes unreachable when the thread ends, which clears its thread locals. */
+private class ExitWatch {
+    /** Weak, so that the lease of an unreachable [JavaLock] is still detected. */
+    val holds: MutableSet<Hold> = Collections.synchronizedSet(Collections.newSetFromMap(WeakHashMap()))
+
+    init {
+        warnWhenUnreachable(this, holds)
+    }
+}
+
+private fun warnWhenUnreachable(watch: ExitWatch, holds: Set<Hold>) = CLEANER.register(watch) {
+    val remaining = synchronized(holds) { holds.filter { it.isLocked && it.lease.isHeld } }
+    for (hold in remaining) {
+        Log.warn(
+            "thread ${quote(hold.thread.name)} ended without unlocking lock ${quote(hold.lease.name)}; " +
+                "the lock stays held until maxHold or the end of the process",
+        )
     }
 }

@@ -44,15 +44,14 @@ internal class LogTest {
     }
 
     @Test
-    fun `the lease of a dead thread is reported as unreachable`() = Store.MEMORY.test { client ->
+    fun `a Java lock that can no longer be unlocked is reported`() = Store.MEMORY.test { client ->
         val lock = client.lock("orphan").asJavaLock()
-        thread {
-            lock.lock()
-            lock.lease.interruptOnLoss()
-        }.join()
-        eventually("the warning") {
+        thread(name = "careless") { lock.lock() }.join()
+        client.lock("dropped").asJavaLock().lock()
+        val expected = listOf("\"careless\" ended without unlocking lock \"orphan\"", "\"dropped\" is unreachable")
+        eventually("the warnings") {
             System.gc()
-            records.any { "\"orphan\" is unreachable" in it.message }
+            expected.all { text -> records.any { text in it.message } }
         }
         assertFalse(lock.tryLock())
     }
