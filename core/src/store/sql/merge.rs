@@ -5,6 +5,7 @@
 //! decide to its own transaction. MySQL has no `RETURNING`, and its `INSERT` cannot skip a row.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use super::database::Database;
 use super::driver::Row;
@@ -12,17 +13,26 @@ use super::pool::{Response, Urgency};
 use super::statements::{LockColumns, Statements, number, unexpected_row};
 use crate::runtime::Lanes;
 use crate::sys::AttemptId;
-use crate::{Name, Result};
+use crate::{ErrorKind, Name, Result};
 
 /// An insert cannot skip a new name that another client is inserting. The merged statement fails
 /// instead of waiting any longer for that.
 const LIMIT_INSERT_WAIT: &str = "SET LOCAL lock_timeout = '20ms'";
 
+/// How long a cancelled acquire may still wait for a connection in a lane. It passes through two lanes
+/// and the pool, and must reach the server before its tombstone expires.
+pub(super) const MAX_ACQUIRE_OVERRUN: Duration = Duration::from_secs(2);
+
 /// The requests that wait for the next merged statement of each kind.
-#[derive(Default)]
 pub(super) struct Merged {
     acquires: Lanes<(), NewLease, Option<u64>>,
     releases: Lanes<(), (Name, AttemptId), Response<bool>>,
+}
+
+impl Default for Merged {
+    fn default() -> Self {
+        Self { acquires: Lanes::with_max_overrun(MAX_ACQUIRE_OVERRUN), releases: Lanes::default() }
+    }
 }
 
 /// An exclusive lease, with the row that it would have if it were granted at time 0.
@@ -78,7 +88,8 @@ impl Database {
         let statements = self.connector.sql.release_all(&leases);
         let (released, resent) = match self.requests.query_as(Urgency::High, statements).await {
             Ok(Response { value, resent }) => (tokens_by_attempt(value), resent),
-            Err(_) => (HashMap::new(), true),
+            // Any other error is the server's response to a statement that it has rolled back.
+            Err(error) => (HashMap::new(), error.kind() == ErrorKind::StoreUnavailable),
         };
         let response = |(_, id): &(_, _)| Response { value: released.contains_key(id), resent };
         Ok(leases.iter().map(response).collect())

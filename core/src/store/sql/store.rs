@@ -10,6 +10,7 @@ use super::connector::{Connector, Role};
 use super::database::{Database, Plan, Queues};
 use super::kv::Unwritten;
 use super::lock_row::LockRows;
+use super::merge::MAX_ACQUIRE_OVERRUN;
 use super::notify::Notifier;
 use super::pool::{Pool, Urgency};
 use super::statements::Table;
@@ -78,7 +79,7 @@ impl SqlStore {
         };
         Self {
             renewals: Pool::new(&connector, Role::Renewals),
-            acquires: Lanes::default(),
+            acquires: Lanes::with_max_overrun(MAX_ACQUIRE_OVERRUN),
             releases: Lanes::default(),
             unwritten: Unwritten::default(),
             polling_capabilities: Capabilities { push: false, ..capabilities },

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use leasehold::{Lease, LockInfo, block_on};
+use leasehold::{ForceReleaseOptions, Lease, LockInfo, ReleaseStatus, block_on};
 use leasehold_testkit::contract::SqlHarness;
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::model::{
@@ -27,6 +27,7 @@ pub(super) const CASES: &[Case] = cases![
     exhausted_limiter_denies_without_locking_its_row,
     burst_on_a_limiter_shares_transactions,
     burst_of_names_shares_statements_but_not_a_blocked_row,
+    rejected_merged_release_hides_no_loss,
     requests_share_the_connections_that_the_server_allows,
 ];
 
@@ -211,6 +212,21 @@ fn burst_of_names_shares_statements_but_not_a_blocked_row(server: &SqlServer) {
     });
     let commits = proxies[0].stats().fired(commits);
     assert!(commits < 50, "{commits} commits for {NAMES} cycles");
+}
+
+fn rejected_merged_release_hides_no_loss(server: &SqlServer) {
+    if server.kind() != SqlKind::Postgres {
+        return;
+    }
+    let client = connect(&format!("{}?table_prefix=rejected_&max_connections=2", server.url()));
+    let names = (0..8).map(|index| format!("held {index}")).chain(["lost", "bad"].map(Into::into));
+    let leases: Vec<_> = names.map(|name| acquire(&client, &name, 10 * TTL)).collect();
+    block_on(client.force_release("lost", &ForceReleaseOptions::default())).expect("a response");
+    server.connect().run("ALTER TABLE rejected_locks ADD CHECK (name <> 'bad') NOT VALID");
+    let statuses = block_on(join_all(leases.iter().map(Lease::release)));
+    // On a busy machine, the release may continue in the background.
+    assert!(matches!(statuses[8], ReleaseStatus::Lost(_) | ReleaseStatus::Pending), "{statuses:?}");
+    server.connect().run("ALTER TABLE rejected_locks DROP CONSTRAINT rejected_locks_name_check");
 }
 
 fn requests_share_the_connections_that_the_server_allows(server: &SqlServer) {
