@@ -19,7 +19,14 @@ local STATE_MARGIN = 1000
 -- nor its uptime.
 local follows_vote = ARGV[1] == 'confirm' or ARGV[1] == 'abort' or ARGV[1] == 'release'
 local server = not follows_vote and call('INFO', 'server')
-local run_id = server and assert(string.match(server, 'run_id:(%w+)'), 'INFO reports no run_id') or ''
+
+-- A plain search is much faster than a pattern that is tried at each position.
+local function info(field)
+  local _, colon = string.find(server, field .. ':', 1, true)
+  return string.match(server, '^[%w%-]+', assert(colon, 'INFO reports no ' .. field) + 1)
+end
+
+local run_id = server and info('run_id') or ''
 
 local function reply(...) return { run_id, now_us, { ... } } end
 
@@ -37,7 +44,7 @@ local stored_token = holder and holder.token
 
 -- Returns the least time since the node's start. INFO reports a difference of whole seconds, which can
 -- be up to a second too high.
-local function uptime() return (tonumber(string.match(server, 'uptime_in_seconds:(%-?%d+)')) - 1) * 1000 end
+local function uptime() return (tonumber(info('uptime_in_seconds')) - 1) * 1000 end
 
 -- Returns a reply if the node may have lost a lease that is still valid.
 local function quarantined()
