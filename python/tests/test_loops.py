@@ -107,6 +107,28 @@ def test_nested_loop_can_wait_for_a_task_that_was_granted_at_the_same_time() -> 
 
 
 @pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support Python 3.14")
+def test_a_task_can_import_nest_asyncio_after_it_has_waited() -> None:
+    program = """
+        import asyncio, leasehold
+        client = leasehold.connect("memory://")
+
+        async def wait_for(name):
+            holder = await client.lock(name).acquire_async()
+            asyncio.get_running_loop().call_later(0.05, holder.release)
+            (await client.lock(name).acquire_async()).release()
+
+        async def main():
+            await wait_for("outer")
+            import nest_asyncio
+            nest_asyncio.apply()
+            asyncio.run(wait_for("inner"))
+
+        asyncio.run(main())
+    """
+    assert run_script(program) == (0, "", "")
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support Python 3.14")
 def test_nested_loop_run_inside_task(url: str) -> None:
     """As in a notebook. Both grants arrive together, and the first task waits for the second."""
     code, out, err = run_script(

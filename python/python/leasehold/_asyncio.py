@@ -7,7 +7,7 @@ import itertools
 import sys
 import threading
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextvars import Context
 from typing import Any
 
@@ -63,7 +63,18 @@ class AsyncioDispatcher(Dispatcher):
         #: The id of the newest waiter. These ids are negative, and those of listeners are not.
         self.last_waiter = 0
         self.waiters: dict[int, _Waiter] = {}
+        #: Whether nest_asyncio is loaded, with which a task can run the loop itself.
+        self.may_nest = False
+        self._batch: Sequence[int] = ()
         loop.add_reader(self.queue.fileno(), self._drain)
+
+    def allow_nesting(self) -> None:
+        """Prepares for nest_asyncio, which the task that `_drain` runs may have imported."""
+        self.may_nest = True
+        # A nested loop cannot enter the context of the reader that is running, so replace that.
+        asyncio.get_running_loop().add_reader(self.queue.fileno(), self._drain)
+        for key in self._batch:
+            self.queue.push(key)
 
     def __del__(self) -> None:
         if sys.is_finalizing() or not hasattr(self, "waiters") or self.queue.is_inherited:
@@ -77,11 +88,10 @@ class AsyncioDispatcher(Dispatcher):
                 listener.register(thread_dispatcher())
 
     def _drain(self) -> None:
-        keys = self.queue.drain()
+        keys = self._batch = self.queue.drain()
         try:
             loop = asyncio.get_running_loop()
-            # With nest_asyncio, a task can run the loop, and wait for a later task of this batch.
-            is_reentrant = hasattr(loop, "_nest_patched")
+            is_reentrant = "nest_asyncio" in sys.modules
             for key in keys:
                 if key not in self.waiters:
                     loop.call_soon(self._fire, key)
@@ -198,6 +208,8 @@ async def wait(operation: Operation, dispatcher: AsyncioDispatcher | None) -> No
         if operation.is_done():
             return
         raise RuntimeError("leasehold can wait only in an asyncio task: use asyncio.ensure_future")
+    if "nest_asyncio" in sys.modules and not dispatcher.may_nest:
+        dispatcher.allow_nesting()
     key = dispatcher.last_waiter = dispatcher.last_waiter - 1
     if not operation.notify(dispatcher.queue, key):
         if next(_immediate_results) % YIELD_INTERVAL == 0 and current_task() is not None:
