@@ -28,12 +28,12 @@ impl Store {
         }
     }
 
-    /// Returns the acquires per second to plan for on one shard.
+    /// Returns the acquires per second to plan for on one shard: about two thirds of what
+    /// `docs/advisor.md` reports as measured.
     pub(super) const fn rate(self) -> u32 {
         match self {
-            Self::Sqlite | Self::Postgres => 1_000,
-            Self::Etcd => 2_000,
-            Self::Redis => 20_000,
+            Self::Sqlite | Self::Postgres | Self::Etcd => 2_000,
+            Self::Redis => 8_000,
         }
     }
 

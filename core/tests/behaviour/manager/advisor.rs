@@ -90,7 +90,7 @@ fn store_follows_the_requirements() {
         ("strong minimal", "etcd", "main-etcd-3?"),
         ("minimal multi-dc", "redis", "rediss+sentinel://"),
         ("minimal", "redis", "wait_replicas=1"),
-        ("50000", "redis", r#"main = ["shard-1", "shard-2", "shard-3"]"#),
+        ("20000", "redis", r#"main = ["shard-1", "shard-2", "shard-3"]"#),
     ] {
         let advice = advise(&needs(words)).expect("valid requirements");
         assert_eq!(advice.store.choice, store, "{words}");
