@@ -19,7 +19,7 @@ def _client(each_client: leasehold.Client) -> leasehold.Client:
 def test_readers_share_and_writer_excludes(client: leasehold.Client) -> None:
     prices = client.rwlock("prices", ttl=5)
     with prices.read() as one, prices.read() as other:
-        assert one.epoch == other.epoch == one.fencing_token
+        assert one.epoch == other.epoch is not None
         assert (one.mode, other.mode) == (leasehold.LockMode.SHARED, leasehold.LockMode.SHARED)
         assert prices.write().acquire(blocking=False) is None
         third = prices.read()
@@ -27,7 +27,7 @@ def test_readers_share_and_writer_excludes(client: leasehold.Client) -> None:
         third.release()
     with prices.write() as writer:
         assert (writer.mode, writer.epoch) == (leasehold.LockMode.EXCLUSIVE, None)
-        assert writer.fencing_token > one.fencing_token
+        assert writer.fencing_token > one.epoch
         assert prices.read().acquire(blocking=False) is None
     wait_until_free(client, "prices")
     assert repr(prices) == "<RwLock 'prices'>"
@@ -38,7 +38,7 @@ def test_downgrade_and_upgrade(client: leasehold.Client) -> None:
     with prices.write() as lease:
         token = lease.fencing_token
         lease.downgrade()
-        assert (lease.fencing_token, lease.epoch) == (token, token)
+        assert lease.epoch == token
         with prices.read():
             with pytest.raises(leasehold.Deadlock):
                 lease.upgrade()

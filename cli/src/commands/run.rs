@@ -13,8 +13,8 @@ use crate::value_parsers;
 
 /// Acquires a lock, runs a program, and releases the lock when the program exits
 ///
-/// The program runs in its own process group, with LEASEHOLD_NAME and, if the store issues fencing
-/// tokens, LEASEHOLD_FENCING_TOKEN in its environment. The lease is renewed while it runs. If the lease
+/// The program runs in its own process group, with LEASEHOLD_NAME and, if the lease has a fencing
+/// token, LEASEHOLD_FENCING_TOKEN in its environment. The lease is renewed while it runs. If the lease
 /// cannot be renewed, the process group is terminated before another client can acquire the lock, even
 /// if leasehold itself is stopped or killed with SIGKILL. Processes that remain after the program
 /// exits normally are not protected by the lock.

@@ -57,9 +57,8 @@ impl Process {
             // would assume that it need not send watchdog keep-alives.
             .env_remove("WATCHDOG_PID");
         match lease.fencing_token() {
-            // The lease has no fencing token, or is a reader's that no writer has preceded. Do not pass
-            // on the token of an enclosing `run` either.
-            Ok(0) | Err(_) => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
+            // The lease has no fencing token. Do not pass on the token of an enclosing `run` either.
+            Err(_) => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
             Ok(token) => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
         };
         if let Some(tick) = tick {

@@ -23,16 +23,12 @@ fn readers_share_the_lock_and_exclude_writers() {
 fn writer_blocks_readers() {
     let fixture = Fixture::new();
     let mut writer = fixture.start_locked("x", &[], "echo $LEASEHOLD_FENCING_TOKEN; read x");
-    let token = writer.read_line();
-    let reader = fixture.start_locked("x", &["--shared"], "echo $LEASEHOLD_FENCING_TOKEN");
+    writer.read_line();
+    let reader = fixture.start_locked("x", &["--shared"], "echo ${LEASEHOLD_FENCING_TOKEN-unset}");
     fixture.wait_for_waiters("x", 1);
     writer.write_line("");
     assert_eq!(writer.finish().code(), Some(0));
-    assert_eq!(
-        reader.finish().stdout_text(),
-        token,
-        "the reader should get the last writer's token"
-    );
+    assert_eq!(reader.finish().stdout_text(), "unset", "a reader has no fencing token");
 }
 
 #[test]

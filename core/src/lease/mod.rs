@@ -211,17 +211,19 @@ impl Lease {
     /// holder. Read it again after [`upgrade`](Self::upgrade) or [`downgrade`](Self::downgrade): an
     /// upgrade changes it, and a downgrade can discover an upgrade whose response was lost.
     ///
-    /// For a read lease this is the [`epoch`](Self::epoch), and for semaphore permits it is a
-    /// number that is unique to the lease. Neither may be used to fence writes.
+    /// For semaphore permits it is a number that is unique to the lease, and must not be used to
+    /// fence writes. A read lease has an [`epoch`](Self::epoch) instead.
     ///
     /// # Errors
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the lease has no token, because it is
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the lease has no token, because it is a read lease, is
     /// [degraded](Self::is_degraded) or its store [issues none](crate::Capabilities::token_source).
     pub fn fencing_token(&self) -> Result<u64> {
-        // A reader's token is its epoch, which is 0 before the first writer.
-        let token = self.epoch().or(issued_token(self.stored_token()));
-        token.ok_or_else(|| {
-            let reason = if self.is_degraded() {
+        // A reader's epoch can equal the last writer's token, so a resource would accept it.
+        let is_reader = self.mode() == LockMode::Shared;
+        issued_token(self.stored_token()).filter(|_| !is_reader).ok_or_else(|| {
+            let reason = if is_reader {
+                "it is held for reading: use the lease's epoch, or a write lock".to_owned()
+            } else if self.is_degraded() {
                 "its lease is degraded".to_owned()
             } else {
                 format!("the {} store issues none", self.state().store().capabilities().store)
@@ -250,7 +252,7 @@ impl Lease {
     /// Returns the epoch of a read lease, or `None` in other modes.
     ///
     /// The epoch is at least the previous writer's fencing token, and below the next writer's.
-    /// Concurrent readers can have different epochs.
+    /// It can be 0 before the first writer. Concurrent readers can have different epochs.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
         (self.mode() == LockMode::Shared).then(|| self.stored_token())

@@ -26,7 +26,7 @@ use crate::{Error, ErrorKind, Lease, Lock, Result};
 /// one.release().await;
 /// other.release().await;
 /// let lease = prices.write().await?;
-/// assert!(lease.fencing_token()? > one.fencing_token()?);
+/// assert!(Some(lease.fencing_token()?) > one.epoch());
 /// # Ok(()) }) }
 /// ```
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ impl RwLock {
 impl Lease {
     /// Atomically converts a write lease to a read lease, so that no other writer can intervene.
     ///
-    /// The lease keeps its fencing token, which becomes its [`epoch`](Self::epoch).
+    /// The lease's fencing token becomes its [`epoch`](Self::epoch).
     /// Downgrading a read lease has no effect.
     ///
     /// # Errors

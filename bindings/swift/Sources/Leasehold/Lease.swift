@@ -27,9 +27,9 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
 
     /// A number that increases with every grant of the lock, up to 2^53 - 1.
     ///
-    /// Only ``upgrade()`` changes it. Do not use the token of a read lease or of permits for writes.
+    /// Only ``upgrade()`` changes it. Do not use the token of permits for writes.
     ///
-    /// - Throws: ``LockError/Code/unsupported`` if the lease is degraded, or is from Redis with `lua=no`.
+    /// - Throws: ``LockError/Code/unsupported`` if the lease is a read lease, is degraded, or is from Redis with `lua=no`.
     public var fencingToken: Int {
         get throws { Int(try mapFailure(lock: name, state.native.fencingToken)) }
     }

@@ -26,9 +26,9 @@ final class ReadmeTests: XCTestCase {
 
     /// Only compiled, because it waits for other processes.
     func coordinationSnippet(client: Client) async throws {
-        // Acquire all locks or none. Each lease has its own fencing token.
+        // Acquire all locks or none. Each exclusive lease has its own fencing token.
         try await client.withLocks([client.lock("account:1"), client.rwlock("prices").read]) { leases in
-            print(try leases.map { try $0.fencingToken })
+            print(try leases[0].fencingToken)
         }
         // Try each lock independently. A result is a lease, nil if the lock is busy, or an error.
         for case .success(let lease?) in try await client.tryAcquireEach([client.lock("row:1"), client.lock("row:2")]) {

@@ -103,15 +103,13 @@ fn readers_expire_independently() {
 }
 
 #[test]
-fn downgrade_keeps_token_and_upgrade_needs_sole_reader() {
+fn downgrade_turns_token_into_epoch_and_upgrade_needs_sole_reader() {
     let fixture = Fixture::new();
     let lease = hold(&fixture, fixture.client.rwlock("down").write());
     let token = lease.fencing_token().unwrap();
     fixture.runtime.run(lease.downgrade()).expect("downgraded");
-    assert_eq!(
-        (lease.mode(), lease.fencing_token().unwrap(), lease.epoch()),
-        (LockMode::Shared, token, Some(token))
-    );
+    assert_eq!((lease.mode(), lease.epoch()), (LockMode::Shared, Some(token)));
+    assert_eq!(lease.fencing_token().expect_err("a reader").kind(), ErrorKind::Unsupported);
     let other = hold(&fixture, fixture.other.rwlock("down").read());
     assert_eq!(other.epoch(), Some(token), "the epoch is the writer's token");
     fixture.runtime.run(lease.downgrade()).expect("downgrade is idempotent");
@@ -187,7 +185,7 @@ fn downgrade_succeeds_after_unacknowledged_upgrade() {
         "the upgrade was executed"
     );
     runtime.run(lease.downgrade()).expect("the read lease is kept");
-    assert!(lease.is_held() && lease.epoch() == Some(lease.fencing_token().unwrap()));
+    assert!(lease.is_held() && lease.epoch().is_some());
     let other =
         runtime.run(lock.read().try_acquire()).expect("store responds").expect("readers share");
     assert_eq!(other.epoch(), lease.epoch());

@@ -61,10 +61,9 @@ fn excludes(cluster: &EtcdCluster, start_peer: impl Fn() -> Process) {
             );
             peer.signal(Signal::INT);
             let next = next.join().expect("no panic");
-            assert!(
-                Some(lease.fencing_token().unwrap()) < holder.fencing_token
-                    && holder.fencing_token < Some(next.fencing_token().unwrap())
-            );
+            let revision = |lease: &leasehold::Lease| lease.epoch().or(lease.fencing_token().ok());
+            assert!(revision(&lease) < holder.fencing_token);
+            assert!(holder.fencing_token < revision(&next));
             block_on(next.release());
         });
         peer.finish();

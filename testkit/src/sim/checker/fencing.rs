@@ -15,13 +15,18 @@ use crate::sim::mix::Mode;
 /// The largest integer that JavaScript and Lua numbers represent exactly.
 const MAX_FENCING_TOKEN: u64 = (1 << 53) - 1;
 
+/// Returns the number that the store has for `lease`.
+pub(crate) fn token_or_epoch(lease: &Lease) -> u64 {
+    lease.epoch().unwrap_or_else(|| lease.fencing_token().unwrap())
+}
+
 impl Checker {
     /// Records that a call has returned `leases`, one for each of `ops`.
     pub(crate) fn on_granted(&self, ops: Range<usize>, leases: &Arc<MultiLease>) {
         self.collect_attempt_ids();
         let now = self.scheduler.now();
         for (index, id) in ops.clone().enumerate() {
-            let (token, mode) = (leases[index].fencing_token().unwrap(), leases[index].mode());
+            let (token, mode) = (token_or_epoch(&leases[index]), leases[index].mode());
             let mut state = self.state();
             // A reentrant acquisition generates no attempt id.
             let is_reentrant = state.ops[id].attempts.is_empty();
@@ -58,7 +63,7 @@ impl Checker {
 
     /// Records that the lease of operation `id` has been upgraded or downgraded.
     pub(crate) fn on_converted(&self, id: usize, lease: &Lease) {
-        let (token, mode) = (lease.fencing_token().unwrap(), Mode::from(lease.mode()));
+        let (token, mode) = (token_or_epoch(lease), Mode::from(lease.mode()));
         let mut state = self.state();
         state.result.coverage.record_grant(if mode == Mode::Shared {
             "downgrade"

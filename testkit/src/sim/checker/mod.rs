@@ -32,6 +32,7 @@ pub(crate) use cause::{Cause, Rejected};
 pub(crate) use ops::{OpRequest, Outcome};
 pub(crate) use state::{CheckResult, Checker, StoreAnomaly};
 
+pub(crate) use self::fencing::token_or_epoch;
 use super::SECOND;
 
 /// The time after which a client gives up a request. It also bounds `try_acquire`.

@@ -55,7 +55,7 @@ impl Checker {
             (holder.map(|holder| holder.mode), op.exempt)
         };
         let sample =
-            lease.with(|lease| (lease.remaining(), lease.mode(), lease.fencing_token().unwrap()));
+            lease.with(|lease| (lease.remaining(), lease.mode(), super::token_or_epoch(lease)));
         let Some((remaining, mode, token)) = sample else { return };
         if remaining.is_zero() {
             return self.check_unreported_loss(id, node);

@@ -125,7 +125,7 @@ impl Worker {
             }
         }
         for (op, lease) in ops.clone().zip(leases.iter()) {
-            checker.check_token_unchanged(op, lease.fencing_token().unwrap());
+            checker.check_token_unchanged(op, crate::sim::checker::token_or_epoch(lease));
         }
         if plan.leak {
             checker.on_leaked(ops.start);

@@ -5,10 +5,10 @@ import leasehold.text
 
 suspend fun main() {
     val client = Leasehold.connect()
-    // Acquire all locks or none. Each lease has its own fencing token.
+    // Acquire all locks or none. Each exclusive lease has its own fencing token.
     val prices = client.rwlock("prices")
     client.withLocks(listOf(client.lock("account:1"), prices.read()), wait = 5.seconds) { leases ->
-        println(leases.map { it.fencingToken })
+        println(leases.first().fencingToken)
     }
     // Try each lock independently. A result is a lease, null if the lock is busy, or an error.
     for (result in client.tryAcquireEach(listOf("row:1", "row:2").map { client.lock(it) })) {

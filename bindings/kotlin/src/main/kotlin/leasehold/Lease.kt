@@ -53,9 +53,9 @@ public open class Lease internal constructor(
 
     /**
      * A number that increases with every grant of the lock, up to 2^53 - 1. Only [upgrade] changes it. Do not use the token
-     * of a read lease or of permits for writes.
+     * of permits for writes.
      *
-     * @throws UnsupportedException if the lease [is degraded][isDegraded], or is from Redis with `lua=no`.
+     * @throws UnsupportedException if the lease is a read lease, [is degraded][isDegraded], or is from Redis with `lua=no`.
      */
     public val fencingToken: Long get() = mapFailure(name) { native.fencingToken() }
 
