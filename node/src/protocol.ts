@@ -394,6 +394,11 @@ export function parseHeader(fields: { value: string }): Request<records.FencingH
   return { kind: "Request", name: "ParseHeader", json: JSON.stringify(fields), convert: (v, _bytes) => toFencingHeader(v, _bytes) };
 }
 
+/** Returns the condition of a single lease. */
+export function getEtcdCondition(): Request<records.EtcdCondition> {
+  return { kind: "Request", name: "GetEtcdCondition", json: "{}", convert: (v, _bytes) => toEtcdCondition(v, _bytes) };
+}
+
 /** Returns the constants. */
 export function getFencingConstants(): Request<records.FencingConstants> {
   return { kind: "Request", name: "GetFencingConstants", json: "{}", convert: (v, _bytes) => toFencingConstants(v, _bytes) };
@@ -425,10 +430,10 @@ export function listLocks(fields: { prefix: string; limit: number; after?: strin
 }
 
 /**
- * Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
- * token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
+ * Ends leases without their holders' cooperation, through a client or a manager. Returns whether
+ * there was one.
  */
-export function forceRelease(fields: { name: string; reason: string; foreign: boolean; fencing_token?: number | undefined }): Request<number | null> {
+export function forceRelease(fields: { name: string; reason: string; foreign: boolean; fencing_token?: number | undefined }): Request<boolean> {
   return { kind: "Request", name: "ForceRelease", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
@@ -889,6 +894,13 @@ export function toEachResult(v: any, _bytes: Uint8Array): records.EachResult {
   return {
     part: v.part,
     error: (v.error === null ? null : fromFailure(v.error)),
+  };
+}
+
+export function toEtcdCondition(v: any, _bytes: Uint8Array): records.EtcdCondition {
+  return {
+    key: v.key,
+    createRevision: v.create_revision,
   };
 }
 

@@ -164,6 +164,17 @@ export interface EachResult {
   readonly error: LockError | null;
 }
 
+/**
+ * The comparison for an etcd transaction that is true only while etcd has a lease: the key's create
+ * revision equals the given one.
+ */
+export interface EtcdCondition {
+  /** The holder's key. */
+  readonly key: string;
+  /** The revision at which the key was created. */
+  readonly createRevision: number;
+}
+
 /** The constants for HTTP and Redis. */
 export interface FencingConstants {
   readonly httpHeader: string;

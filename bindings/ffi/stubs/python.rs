@@ -1,15 +1,16 @@
-//! Python: frozen dataclasses and string enums. Durations and timestamps are seconds.
+//! Python: frozen dataclasses and string enums. Durations are seconds, and times are `datetime`.
 
 use heck::{ToShoutySnakeCase, ToSnakeCase};
 
 use crate::model::{Definition, Field, Message, Model, Type};
 use crate::{NOTICE, join};
 
-const RECORDS_HEADER: &str = r#""""The values that calls return. Durations are in seconds, and times in seconds since 1970."""
+const RECORDS_HEADER: &str = r#""""The values that calls return. Durations are in seconds, and times are in UTC."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
@@ -23,6 +24,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
 from typing import Any, Generic, Literal, NotRequired, TypeAlias, TypedDict, TypeVar
 
 from leasehold import records
@@ -33,6 +35,11 @@ _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 #: The JSON of a response or an event, and the byte strings that it refers to.
 Payload: TypeAlias = tuple[str, bytes]
+
+
+def _time(seconds: float) -> datetime:
+    # Another process may have stored a time after the year 9999, which `datetime` rejects.
+    return datetime.fromtimestamp(min(seconds, 253_402_300_799), UTC)
 
 
 class _Message:
@@ -78,6 +85,24 @@ class Topic(_MessageWithResult[_T]):
     __slots__ = ()
 "#;
 
+/// The records that report an outcome, each with the expression for success. Without a `__bool__`,
+/// `if result:` would also be true for a failure.
+const SUCCESS: &[(&str, &str)] = &[
+    ("ReleaseStatus", r#"self in ("released", "pending")"#),
+    ("RequestReleaseResult", r#"self.status != "still_held""#),
+    ("StoreHealth", "self.error is None"),
+];
+
+fn bool_method(record: &str) -> String {
+    let success = SUCCESS.iter().filter(|(name, _)| *name == record);
+    join(success, "", |(_, expression)| {
+        format!(
+            "\n    def __bool__(self) -> bool:\n        \"\"\"Returns ``{expression}``.\"\"\"\n        \
+             return {expression}\n"
+        )
+    })
+}
+
 pub(crate) fn records(model: &Model) -> String {
     let record = |record: &Definition| {
         let Definition { name, doc, .. } = record;
@@ -92,7 +117,7 @@ pub(crate) fn records(model: &Model) -> String {
             true => format!("class {name}(StrEnum)"),
             false => format!("@dataclass(frozen=True, slots=True)\nclass {name}"),
         };
-        format!("\n\n{head}:\n{}\n{fields}", docstring(doc))
+        format!("\n\n{head}:\n{}\n{fields}{}", docstring(doc), bool_method(name))
     };
     format!("# {NOTICE}\n{RECORDS_HEADER}{}", join(&model.records, "", record))
 }
@@ -160,6 +185,7 @@ fn decoder(record: &Definition) -> String {
 fn decode(of: &Type, value: &str) -> String {
     match of {
         Type::Bytes => format!("b[slice(*{value})]"),
+        Type::Timestamp => format!("_time({value})"),
         Type::Failure => format!("from_failure({value})"),
         Type::Named(name) => format!("_{}({value}, b)", name.to_snake_case()),
         Type::List(item) => format!("tuple({} for x in {value})", decode(item, "x")),
@@ -182,7 +208,8 @@ fn output_type(of: &Type, module: &str) -> String {
         Type::Unit => "None".into(),
         Type::Bool => "bool".into(),
         Type::Int32 | Type::Int64 => "int".into(),
-        Type::Float | Type::Seconds | Type::Timestamp => "float".into(),
+        Type::Float | Type::Seconds => "float".into(),
+        Type::Timestamp => "datetime".into(),
         Type::String => "str".into(),
         Type::Bytes => "bytes".into(),
         Type::Failure => "LockError".into(),

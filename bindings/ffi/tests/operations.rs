@@ -234,13 +234,13 @@ fn actions_are_rejected_while_the_audit_buffer_is_full() {
     let force_release =
         || call(&client, "ForceRelease", json!({ "name": "a", "reason": "", "foreign": false }));
     // Each call records two events.
-    (0..5000).for_each(|_| assert_eq!(force_release().unwrap(), Value::Null));
-    let lease = held(&acquire(&client, "a"));
+    (0..5000).for_each(|_| assert_eq!(force_release().unwrap(), false));
+    let _lease = held(&acquire(&client, "a"));
     assert_eq!(force_release().unwrap_err().kind(), ErrorKind::StoreFailed);
     assert_eq!(inspect(&client, "a")["holder_count"], 1);
     assert_eq!(next_event(&events)["outcome"], "started");
     assert_eq!(next_event(&events)["outcome"], "not_held");
-    assert_eq!(force_release().unwrap(), lease.fencing_token().unwrap());
+    assert_eq!(force_release().unwrap(), true);
 }
 
 #[test]

@@ -1,8 +1,32 @@
 //! Makes a write to etcd conditional on a lock in the same cluster.
 
-use etcd_client::{Compare, CompareOp};
-
 use crate::{Error, ErrorKind, Lease, Result};
+
+/// The comparison that is true only while etcd has a lease: the create revision of `key` equals
+/// `create_revision`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Condition {
+    /// The holder's key.
+    pub key: String,
+    /// The revision at which the key was created.
+    pub create_revision: u64,
+}
+
+/// Returns the condition for `lease`, for a transaction of any etcd client.
+///
+/// # Errors
+/// As [`Lease::check`] if the lease has ended, and [`Unsupported`](ErrorKind::Unsupported) if it is
+/// from another store.
+pub fn condition(lease: &Lease) -> Result<Condition> {
+    let state = lease.state();
+    let key = state.store().holder_key(state.lease_ref());
+    lease.check(std::time::Duration::ZERO)?;
+    let key = key.ok_or_else(|| {
+        Error::new(ErrorKind::Unsupported, format!("lock {} is not stored in etcd", lease.name()))
+    })?;
+    Ok(Condition { key, create_revision: lease.stored_token() })
+}
 
 /// Returns a comparison that is true only while etcd has `lease`, for use in your own transaction.
 ///
@@ -22,14 +46,11 @@ use crate::{Error, ErrorKind, Lease, Result};
 /// ```
 ///
 /// # Errors
-/// As [`Lease::check`] if the lease has ended, and [`Unsupported`](ErrorKind::Unsupported) if it is
-/// from another store.
-pub fn is_held(lease: &Lease) -> Result<Compare> {
-    let state = lease.state();
-    let key = state.store().holder_key(state.lease_ref());
-    lease.check(std::time::Duration::ZERO)?;
-    let key = key.ok_or_else(|| {
-        Error::new(ErrorKind::Unsupported, format!("lock {} is not stored in etcd", lease.name()))
-    })?;
-    Ok(Compare::create_revision(key, CompareOp::Equal, lease.stored_token().cast_signed()))
+/// As [`condition`].
+#[cfg(feature = "etcd")]
+pub fn is_held(lease: &Lease) -> Result<etcd_client::Compare> {
+    use etcd_client::{Compare, CompareOp};
+
+    let Condition { key, create_revision } = condition(lease)?;
+    Ok(Compare::create_revision(key, CompareOp::Equal, create_revision.cast_signed()))
 }

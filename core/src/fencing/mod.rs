@@ -8,7 +8,6 @@
 //! write late. The [`sql`] helpers use one transaction, [`redis`] uses one script, and [`Fenced`]
 //! uses a mutex. [`FencingValidator`] only compares, so its caller must serialize the writes.
 
-#[cfg(feature = "etcd")]
 pub mod etcd;
 pub mod http;
 pub mod redis;

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
 from typing import Any, Generic, Literal, NotRequired, TypeAlias, TypedDict, TypeVar
 
 from leasehold import records
@@ -15,6 +16,11 @@ _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 #: The JSON of a response or an event, and the byte strings that it refers to.
 Payload: TypeAlias = tuple[str, bytes]
+
+
+def _time(seconds: float) -> datetime:
+    # Another process may have stored a time after the year 9999, which `datetime` rejects.
+    return datetime.fromtimestamp(min(seconds, 253_402_300_799), UTC)
 
 
 class _Message:
@@ -407,6 +413,11 @@ def parse_header(*, value: str) -> Request[records.FencingHeader]:
     return Request("ParseHeader", {"value": value}, lambda v, b: _fencing_header(v, b))
 
 
+def get_etcd_condition() -> Request[records.EtcdCondition]:
+    """Returns the condition of a single lease."""
+    return Request("GetEtcdCondition", {}, lambda v, b: _etcd_condition(v, b))
+
+
 def get_fencing_constants() -> Request[records.FencingConstants]:
     """Returns the constants."""
     return Request("GetFencingConstants", {}, lambda v, b: _fencing_constants(v, b))
@@ -437,9 +448,9 @@ def list_locks(*, prefix: str, limit: int, after: str | None = None) -> Request[
     return Request("ListLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v, b: tuple(_lock_info(x, b) for x in v))
 
 
-def force_release(*, name: str, reason: str, foreign: bool, fencing_token: int | None = None) -> Request[int | None]:
-    """Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
-    token of the first, which is 0 for another library's lock, or nothing if the lock was not held."""
+def force_release(*, name: str, reason: str, foreign: bool, fencing_token: int | None = None) -> Request[bool]:
+    """Ends leases without their holders' cooperation, through a client or a manager. Returns whether
+    there was one."""
     return Request("ForceRelease", {"name": name, "reason": reason, "foreign": foreign, "fencing_token": fencing_token}, lambda v, b: v)
 
 
@@ -459,9 +470,9 @@ def job_try_tick() -> Acquisition:
     return Acquisition("JobTryTick", {})
 
 
-def job_describe_tick() -> Request[float]:
+def job_describe_tick() -> Request[datetime]:
     """Returns the scheduled time of a tick, through its lease. It does not contact the store."""
-    return Request("JobDescribeTick", {}, lambda v, b: v)
+    return Request("JobDescribeTick", {}, lambda v, b: _time(v))
 
 
 def job_report(*, error: str | None = None) -> Request[None]:
@@ -788,7 +799,7 @@ def _audit_action(v: Any, b: bytes) -> records.AuditAction:
 
 
 def _audit_event(v: Any, b: bytes) -> records.AuditEvent:
-    return records.AuditEvent(v["at"], _client_info(v["actor"], b), _audit_action(v["action"], b), v["store"], v["lock"], v["fencing_token"], v["reason"], None if v["holder"] is None else _client_info(v["holder"], b), _audit_outcome(v["outcome"], b), v["error"])
+    return records.AuditEvent(_time(v["at"]), _client_info(v["actor"], b), _audit_action(v["action"], b), v["store"], v["lock"], v["fencing_token"], v["reason"], None if v["holder"] is None else _client_info(v["holder"], b), _audit_outcome(v["outcome"], b), v["error"])
 
 
 def _audit_outcome(v: Any, b: bytes) -> records.AuditOutcome:
@@ -800,7 +811,7 @@ def _cache_entry(v: Any, b: bytes) -> records.CacheEntry:
 
 
 def _client_info(v: Any, b: bytes) -> records.ClientInfo:
-    return records.ClientInfo(v["host"], v["pid"], v["language"], v["since"], v["note"])
+    return records.ClientInfo(v["host"], v["pid"], v["language"], _time(v["since"]), v["note"])
 
 
 def _column_sql(v: Any, b: bytes) -> records.ColumnSql:
@@ -823,6 +834,10 @@ def _each_result(v: Any, b: bytes) -> records.EachResult:
     return records.EachResult(v["part"], None if v["error"] is None else from_failure(v["error"]))
 
 
+def _etcd_condition(v: Any, b: bytes) -> records.EtcdCondition:
+    return records.EtcdCondition(v["key"], v["create_revision"])
+
+
 def _fencing_constants(v: Any, b: bytes) -> records.FencingConstants:
     return records.FencingConstants(v["http_header"], v["http_stale_status"], v["redis_script"], v["redis_stale_error"])
 
@@ -840,7 +855,7 @@ def _holder_info(v: Any, b: bytes) -> records.HolderInfo:
 
 
 def _job_run(v: Any, b: bytes) -> records.JobRun:
-    return records.JobRun(v["scheduled_at"], v["started_at"], v["finished_at"], _job_status(v["status"], b), v["error"], v["fencing_token"], _client_info(v["client"], b))
+    return records.JobRun(_time(v["scheduled_at"]), _time(v["started_at"]), None if v["finished_at"] is None else _time(v["finished_at"]), _job_status(v["status"], b), v["error"], v["fencing_token"], _client_info(v["client"], b))
 
 
 def _job_status(v: Any, b: bytes) -> records.JobStatus:
@@ -856,7 +871,7 @@ def _lease_details(v: Any, b: bytes) -> records.LeaseDetails:
 
 
 def _lock_event(v: Any, b: bytes) -> records.LockEvent:
-    return records.LockEvent(_lock_event_kind(v["kind"], b), v["at"], v["lock"], v["fencing_token"], v["duration"], None if v["lost_reason"] is None else _lost_reason(v["lost_reason"], b), v["detail"], v["dropped"])
+    return records.LockEvent(_lock_event_kind(v["kind"], b), _time(v["at"]), v["lock"], v["fencing_token"], v["duration"], None if v["lost_reason"] is None else _lost_reason(v["lost_reason"], b), v["detail"], v["dropped"])
 
 
 def _lock_event_kind(v: Any, b: bytes) -> records.LockEventKind:
@@ -876,7 +891,7 @@ def _lock_stats(v: Any, b: bytes) -> records.LockStats:
 
 
 def _lock_usage(v: Any, b: bytes) -> records.LockUsage:
-    return records.LockUsage(v["name"], v["held"], v["waiting"], v["idle"], v["last_used"])
+    return records.LockUsage(v["name"], v["held"], v["waiting"], v["idle"], None if v["last_used"] is None else _time(v["last_used"]))
 
 
 def _log_event(v: Any, b: bytes) -> records.LogEvent:

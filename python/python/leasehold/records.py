@@ -1,9 +1,10 @@
 # Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
-"""The values that calls return. Durations are in seconds, and times in seconds since 1970."""
+"""The values that calls return. Durations are in seconds, and times are in UTC."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
@@ -69,7 +70,7 @@ class AuditEvent:
     """One entry of the audit log. It contains no credentials."""
 
     #: When it happened.
-    at: float
+    at: datetime
     #: The process that performs the action.
     actor: ClientInfo
     #: The action.
@@ -130,7 +131,7 @@ class ClientInfo:
     #: The client's language, such as `python` or `cli`.
     language: str
     #: When the attempt started, by the client's wall clock.
-    since: float
+    since: datetime
     #: The free text that the caller gave with its request.
     note: str
 
@@ -199,6 +200,17 @@ class EachResult:
 
 
 @dataclass(frozen=True, slots=True)
+class EtcdCondition:
+    """The comparison for an etcd transaction that is true only while etcd has a lease: the key's create
+    revision equals the given one."""
+
+    #: The holder's key.
+    key: str
+    #: The revision at which the key was created.
+    create_revision: int
+
+
+@dataclass(frozen=True, slots=True)
 class FencingConstants:
     """The constants for HTTP and Redis."""
 
@@ -260,11 +272,11 @@ class JobRun:
     """A run of a scheduled job. Times are by the clock of the process that ran it."""
 
     #: The time of the tick.
-    scheduled_at: float
+    scheduled_at: datetime
     #: When the run started.
-    started_at: float
+    started_at: datetime
     #: When the run ended, if that is known.
-    finished_at: float | None
+    finished_at: datetime | None
     #: Whether the run is in progress, or how it ended.
     status: JobStatus
     #: The first 1,024 bytes of a failed run's error.
@@ -322,7 +334,7 @@ class LockEvent:
     #: What happened.
     kind: LockEventKind
     #: When it happened.
-    at: float
+    at: datetime
     #: The lock's name, unless the event is about the store.
     lock: str | None
     #: The fencing token of the lease, if there is one.
@@ -434,7 +446,7 @@ class LockUsage:
     #: The number of lock objects, plus leases that have ended but were not collected yet.
     idle: int
     #: When the lock was last requested, granted, released or lost. Absent if it never was.
-    last_used: float | None
+    last_used: datetime | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -555,6 +567,10 @@ class ReleaseStatus(StrEnum):
     #: The lease had already been released or detached.
     ALREADY_RELEASED = "already_released"
 
+    def __bool__(self) -> bool:
+        """Returns ``self in ("released", "pending")``."""
+        return self in ("released", "pending")
+
 
 @dataclass(frozen=True, slots=True)
 class RequestReleaseResult:
@@ -568,6 +584,10 @@ class RequestReleaseResult:
     holder: ClientInfo | None
     #: The fencing tokens of the other holders that were asked and still hold the lock.
     others: tuple[int, ...]
+
+    def __bool__(self) -> bool:
+        """Returns ``self.status != "still_held"``."""
+        return self.status != "still_held"
 
 
 class RequestReleaseStatus(StrEnum):
@@ -721,6 +741,10 @@ class StoreHealth:
     held: int
     #: The number of this process's acquire calls that are in flight there.
     waiting: int
+
+    def __bool__(self) -> bool:
+        """Returns ``self.error is None``."""
+        return self.error is None
 
 
 @dataclass(frozen=True, slots=True)

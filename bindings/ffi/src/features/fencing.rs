@@ -1,17 +1,18 @@
 //! Resource-side checks of fencing tokens.
 
-use leasehold::fencing::{FencingValidator, http, redis, sql, validate_token};
+use leasehold::fencing::{FencingValidator, etcd, http, redis, sql, validate_token};
 use leasehold::{Name, Result};
 use macro_rules_attribute::apply;
 
-use crate::Handle;
 use crate::message::{Request, Spec, Visitor, input, record};
+use crate::{Handle, LeaseHandle};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.request::<FencingTableSql>();
     visitor.request::<FencingColumnSql>();
     visitor.request::<FormatHeader>();
     visitor.request::<ParseHeader>();
+    visitor.request::<GetEtcdCondition>();
     visitor.request::<GetFencingConstants>();
     visitor.spec::<OpenValidator>();
     visitor.request::<ValidateToken>();
@@ -110,6 +111,30 @@ impl Request for ParseHeader {
     async fn run(self, _: Handle) -> Result<FencingHeader> {
         let (lock, fencing_token) = http::parse_header(&self.value)?;
         Ok(FencingHeader { lock: lock.as_str().to_owned(), fencing_token })
+    }
+}
+
+/// The comparison for an etcd transaction that is true only while etcd has a lease: the key's create
+/// revision equals the given one.
+#[apply(record)]
+struct EtcdCondition {
+    /// The holder's key.
+    key: String,
+    /// The revision at which the key was created.
+    create_revision: u64,
+}
+
+/// Returns the condition of a single lease.
+#[apply(input)]
+struct GetEtcdCondition {}
+
+impl Request for GetEtcdCondition {
+    type Response = EtcdCondition;
+
+    async fn run(self, handle: Handle) -> Result<EtcdCondition> {
+        let etcd::Condition { key, create_revision, .. } =
+            etcd::condition(handle.get::<LeaseHandle>()?.single()?)?;
+        Ok(EtcdCondition { key, create_revision })
     }
 }
 

@@ -173,8 +173,8 @@ impl Request for ListLocks {
     }
 }
 
-/// Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
-/// token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
+/// Ends leases without their holders' cooperation, through a client or a manager. Returns whether
+/// there was one.
 #[apply(input)]
 struct ForceRelease {
     name: String,
@@ -184,9 +184,9 @@ struct ForceRelease {
 }
 
 impl Request for ForceRelease {
-    type Response = Option<u64>;
+    type Response = bool;
 
-    async fn run(self, handle: Handle) -> Result<Option<u64>> {
+    async fn run(self, handle: Handle) -> Result<bool> {
         let Self { name, reason, fencing_token, foreign } = self;
         let mut options = ForceReleaseOptions::because(reason).foreign(foreign);
         options.fencing_token = fencing_token;
@@ -195,8 +195,8 @@ impl Request for ForceRelease {
             None => handle.get::<Client>()?.force_release(&name, &options).await?,
         };
         Ok(match result {
-            ForceReleaseResult::Released { fencing_token, .. } => Some(fencing_token.unwrap_or(0)),
-            ForceReleaseResult::NotHeld => None,
+            ForceReleaseResult::Released { .. } => true,
+            ForceReleaseResult::NotHeld => false,
             other => unknown_variant(other),
         })
     }

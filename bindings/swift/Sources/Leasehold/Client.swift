@@ -288,12 +288,12 @@ public final class Client: Sendable {
     ///   - fencingToken: Ends only the lease with this token.
     ///   - foreign: On Redis, allows deleting another library's lock. Otherwise a key that leasehold did
     ///     not write throws ``LockError/Code/invalidInput``, because it may hold application data.
-    /// - Returns: The fencing token of the first lease that was ended, or nil if there was none.
+    /// - Returns: Whether there was such a lease.
     /// - Throws: ``LockError/Code/storeUnavailable`` if the store does not respond.
     @discardableResult
     public func forceRelease(
         _ name: String, reason: String, fencingToken: Int? = nil, foreign: Bool = false
-    ) async throws -> Int? {
+    ) async throws -> Bool {
         let request = Messages.forceRelease(name: name, reason: reason, foreign: foreign, fencingToken: fencingToken)
         return try await handle.call(request, lock: name)
     }

@@ -81,7 +81,9 @@ public struct LockError: Error, Hashable {
 
     func forLock(_ name: String?) -> LockError {
         var error = self
-        error.lock = name
+        // Error reporters record an error's fields, and a URL that was passed as a name may have credentials.
+        let afterScheme = name?.components(separatedBy: "://").dropFirst().joined() ?? ""
+        error.lock = afterScheme.contains(where: { ":@=".contains($0) }) ? nil : name
         return error
     }
 }

@@ -92,7 +92,7 @@ public final class Manager: Sendable {
     @discardableResult
     public func forceRelease(
         _ name: String, reason: String, fencingToken: Int? = nil, foreign: Bool = false
-    ) async throws -> Int? {
+    ) async throws -> Bool {
         let request = Messages.forceRelease(name: name, reason: reason, foreign: foreign, fencingToken: fencingToken)
         return try await handle.call(request, lock: name)
     }

@@ -387,6 +387,11 @@ enum Messages {
         Request(name: "ParseHeader", json: object(["value": value.json]))
     }
 
+    /// Returns the condition of a single lease.
+    static func getEtcdCondition() -> Request<EtcdCondition> {
+        Request(name: "GetEtcdCondition", json: object([:]))
+    }
+
     /// Returns the constants.
     static func getFencingConstants() -> Request<FencingConstants> {
         Request(name: "GetFencingConstants", json: object([:]))
@@ -417,9 +422,9 @@ enum Messages {
         Request(name: "ListLocks", json: object(["prefix": prefix.json, "limit": limit.json, "after": after?.json]))
     }
 
-    /// Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
-    /// token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
-    static func forceRelease(name: String, reason: String, foreign: Bool, fencingToken: Int? = nil) -> Request<Int?> {
+    /// Ends leases without their holders' cooperation, through a client or a manager. Returns whether
+    /// there was one.
+    static func forceRelease(name: String, reason: String, foreign: Bool, fencingToken: Int? = nil) -> Request<Bool> {
         Request(name: "ForceRelease", json: object(["name": name.json, "reason": reason.json, "foreign": foreign.json, "fencing_token": fencingToken?.json]))
     }
 
@@ -868,6 +873,14 @@ extension EachResult: Response {
         let fields = try Fields(response)
         part = try fields.decode("part")
         error = try fields.decode("error")
+    }
+}
+
+extension EtcdCondition: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        key = try fields.decode("key")
+        createRevision = try fields.decode("create_revision")
     }
 }
 

@@ -165,6 +165,15 @@ struct EachResult: Sendable, Hashable {
     let error: LockError?
 }
 
+/// The comparison for an etcd transaction that is true only while etcd has a lease: the key's create
+/// revision equals the given one.
+public struct EtcdCondition: Sendable, Hashable {
+    /// The holder's key.
+    public let key: String
+    /// The revision at which the key was created.
+    public let createRevision: Int
+}
+
 /// The constants for HTTP and Redis.
 struct FencingConstants: Sendable, Hashable {
     let httpHeader: String

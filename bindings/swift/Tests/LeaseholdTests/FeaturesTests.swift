@@ -128,7 +128,7 @@ final class FeaturesTests: XCTestCase {
         XCTAssertTrue(client.url.hasPrefix("memory:"))
         let leases = try await client.acquireAll(["a:1", "a:2", "b:1"].map { client.lock($0, ttl: oneHour) })
         try expect(await client.list(prefix: "a:", after: "a:1").map(\.name), ["a:2"])
-        try expect(await client.forceRelease("b:1", reason: "stuck"), leases[2].fencingToken)
+        try expect(await client.forceRelease("b:1", reason: "stuck"), true)
         XCTAssertTrue(try String(contentsOfFile: audit, encoding: .utf8).contains("stuck"))
         await leases.release()
     }
@@ -229,6 +229,12 @@ final class FeaturesTests: XCTestCase {
         XCTAssertThrowsError(try RedisFencing.arguments(fencingToken: 0, command: []))
         XCTAssertTrue(RedisFencing.isStaleTokenError(TestFailure("ERR \(fencingConstants.redisStaleError) 7")))
         XCTAssertFalse(RedisFencing.isStaleTokenError(TestFailure("ERR unknown command")))
+    }
+
+    func testEtcdFencingRejectsAnotherStore() async throws {
+        let lease = try await TestStore().client().lock("a").acquire()
+        try expect(await failure { try EtcdFencing.condition(lease) }.code, .unsupported)
+        _ = await lease.release()
     }
 
     func testSQLFencing() async throws {

@@ -135,7 +135,7 @@ actor Runner {
         case "queued": try await observer.waitUntilQueued(name, count: step.count ?? 1)
         case "free": try await observer.waitUntilUnused(name)
         case "force_release":
-            return String(try await observer.forceRelease(name, reason: "a test", fencingToken: step.who.map(token)) != nil)
+            return String(try await observer.forceRelease(name, reason: "a test", fencingToken: step.who.map(token)))
         case "request_release":
             requests[who] = await Self.executor.start {
                 try await client.requestRelease(name, reason: step.note ?? "", gracePeriod: millis(step.wait) ?? .zero)

@@ -128,7 +128,7 @@ impl Runner {
             "force_release" => {
                 let token = (!step.who.is_empty()).then(|| self.token(&step.who));
                 let request = json!({ "name": name, "reason": "a test", "fencing_token": token, "foreign": false });
-                Ok(call(&self.clients[1], "ForceRelease", request)?.is_u64().into())
+                call(&self.clients[1], "ForceRelease", request)
             }
             "request_result" => Ok(response(&self.calls[&step.who].0)?["status"].take()),
             "resize" => {

@@ -39,10 +39,11 @@ redisTest("a loss aborts the work, and the retry has a higher token", async (fix
   await openQueue(fixture).add("sync", { account: "ada", workMs: FOREVER }, { attempts: 2 });
   const worker = startWorker(fixture);
   await worker.printed(/job 1 started/);
-  const lostToken = await fixture.client.forceRelease("account:ada", { reason: "test" });
+  const lostToken = (await fixture.client.inspect("account:ada")).holders[0].fencingToken;
+  assert.ok(await fixture.client.forceRelease("account:ada", { reason: "test" }));
   const retried = /job 1 failed: LockLostError.*job 1 started with fencing token (\d+)\n/s;
   const [, token] = await worker.printed(retried);
-  assert.ok(lostToken !== null && Number(token) > lostToken);
+  assert.ok(Number(token) > lostToken);
 });
 
 redisTest("SIGTERM lets the running job finish and release its lock", async (fixture) => {

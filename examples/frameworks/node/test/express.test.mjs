@@ -44,7 +44,8 @@ redisTest("a busy invoice is 409 on another server, and a loss is 503", async (f
   assert.doesNotMatch(other.output.stdout, /sending/);
   assert.equal((await other.send(2)).status, 200);
 
-  const lostToken = await fixture.client.forceRelease("invoice:1", { reason: "test" });
+  const lostToken = (await fixture.client.inspect("invoice:1")).holders[0].fencingToken;
+  assert.ok(await fixture.client.forceRelease("invoice:1", { reason: "test" }));
   await assertError(holder, 503, "LOCK_LOST");
   assert.ok((await other.send(1)).body.fencingToken > lostToken);
 });

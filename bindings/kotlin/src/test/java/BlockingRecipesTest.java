@@ -82,7 +82,7 @@ class BlockingRecipesTest {
         assertNull(other.election("e").leader());
         assertEquals("two", client.election("e").withLeadership("two", leadership -> Records.getText(observer.next())));
         var error = assertThrows(LockLostException.class, () -> client.election("e").withLeadership("three", leadership -> {
-            assertEquals(leadership.getFencingToken(), other.forceRelease("e", "a test"));
+            assertTrue(other.forceRelease("e", "a test"));
             // The holder learns of a force release at its next renewal.
             return assertThrows(LockLostException.class, () -> leadership.extend(LONG)).getCode();
         }));

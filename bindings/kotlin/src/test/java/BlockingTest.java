@@ -170,7 +170,7 @@ class BlockingTest {
     void withLockThrowsIfLeaseWasLost() throws Exception {
         var options = new LockOptions().ttl(LONG);
         var error = assertThrows(LockLostException.class, () -> client.withLock("a", options, lease -> {
-            assertEquals(lease.getFencingToken(), other.forceRelease("a", "a test"));
+            assertTrue(other.forceRelease("a", "a test"));
             // The holder learns of a force release at its next renewal.
             assertThrows(LockLostException.class, () -> lease.extend(LONG));
             return "done";
@@ -197,7 +197,7 @@ class BlockingTest {
         assertTrue(Thread.interrupted(), "the interrupt flag must stay set");
         assertEquals(7, result);
         var error = assertThrows(LockLostException.class, () -> client.withLock("a", lease -> {
-            assertEquals(lease.getFencingToken(), other.forceRelease("a", "a test"));
+            assertTrue(other.forceRelease("a", "a test"));
             // The holder learns of a force release at its next renewal.
             assertThrows(LockLostException.class, () -> lease.extend(LONG));
             Thread.currentThread().interrupt();
@@ -386,7 +386,7 @@ class BlockingTest {
             throw bodyError;
         })));
         var error = assertThrows(LockLostException.class, () -> client.withLocks(both, leases -> {
-            assertEquals(leases.get(0).getFencingToken(), other.forceRelease("b", "a test"));
+            assertTrue(other.forceRelease("b", "a test"));
             // The holder learns of a force release at its next renewal.
             return assertThrows(LockLostException.class, () -> leases.extend(LONG)).getCode();
         }));

@@ -300,7 +300,7 @@ public class BlockingClient internal constructor(
      */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Long? =
+    public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Boolean =
         handle.callBlocking(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
 
     /**

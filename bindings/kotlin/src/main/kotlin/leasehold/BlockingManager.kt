@@ -95,7 +95,7 @@ public class BlockingManager internal constructor(
      */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Long? =
+    public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Boolean =
         handle.callBlocking(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
 
     /** Requests a release, and force-releases the leases that remain after [gracePeriod]. */

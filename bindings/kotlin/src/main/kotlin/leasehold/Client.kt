@@ -441,14 +441,14 @@ public class Client internal constructor(internal val handle: Handle) {
      * @param fencingToken ends only the lease with this token.
      * @param foreign on Redis, allows deleting another library's lock. Otherwise a key that leasehold did not write
      *   throws [InvalidInputException], because it may hold application data.
-     * @return the fencing token of the first lease that was ended, or null if there was none.
+     * @return whether there was such a lease.
      */
     public suspend fun forceRelease(
         name: String,
         reason: String,
         fencingToken: Long? = null,
         foreign: Boolean = false,
-    ): Long? = handle.call(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
+    ): Boolean = handle.call(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
 
     /**
      * Asks a lock's first 100 holders to release it, and waits up to [gracePeriod] for that. A holder receives the request

@@ -128,7 +128,10 @@ internal fun fromFailure(failure: Any?): LockException {
 
 internal fun parseFailure(json: String, lock: String?): LockException = fromFailure(parseJson(json)).forLock(lock)
 
-internal fun LockException.forLock(name: String?): LockException = apply { lock = name }
+internal fun LockException.forLock(name: String?): LockException = apply { lock = name?.takeUnless(::mayHoldPassword) }
+
+/** Error reporters record an exception's fields, and a URL that was passed as a name may have credentials. */
+private fun mayHoldPassword(name: String): Boolean = name.substringAfter("://", "").any { it in ":@=" }
 
 internal fun lostReasonOf(code: String): LostReason = LostReason.valueOf(code.uppercase())
 

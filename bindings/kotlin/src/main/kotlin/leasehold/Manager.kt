@@ -87,7 +87,7 @@ public class Manager private constructor(internal val handle: Handle) {
         reason: String,
         fencingToken: Long? = null,
         foreign: Boolean = false,
-    ): Long? = handle.call(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
+    ): Boolean = handle.call(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
 
     /**
      * Requests a release, and force-releases the leases that remain after [gracePeriod]. Cancelling the caller stops it.

@@ -384,6 +384,10 @@ internal object Protocol {
     fun parseHeader(value: String): Request<FencingHeader> =
         Request("ParseHeader", writeJson(jsonObjectOf("value" to value))) { v -> toFencingHeader(v) }
 
+    /** Returns the condition of a single lease. */
+    fun getEtcdCondition(): Request<EtcdCondition> =
+        Request("GetEtcdCondition", writeJson(jsonObjectOf())) { v -> toEtcdCondition(v) }
+
     /** Returns the constants. */
     fun getFencingConstants(): Request<FencingConstants> =
         Request("GetFencingConstants", writeJson(jsonObjectOf())) { v -> toFencingConstants(v) }
@@ -409,11 +413,11 @@ internal object Protocol {
         Request("ListLocks", writeJson(jsonObjectOf("prefix" to prefix, "limit" to limit, "after" to after))) { v -> (v as List<*>).map { toLockInfo(it) } }
 
     /**
-     * Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
-     * token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
+     * Ends leases without their holders' cooperation, through a client or a manager. Returns whether
+     * there was one.
      */
-    fun forceRelease(name: String, reason: String, foreign: Boolean, fencingToken: Long? = null): Request<Long?> =
-        Request("ForceRelease", writeJson(jsonObjectOf("name" to name, "reason" to reason, "foreign" to foreign, "fencing_token" to fencingToken))) { v -> if (v == null) null else (v as Number).toLong() }
+    fun forceRelease(name: String, reason: String, foreign: Boolean, fencingToken: Long? = null): Request<Boolean> =
+        Request("ForceRelease", writeJson(jsonObjectOf("name" to name, "reason" to reason, "foreign" to foreign, "fencing_token" to fencingToken))) { v -> v as Boolean }
 
     /** Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`. */
     fun openJob(name: String, cron: String? = null, every: String? = null, grace: String? = null, maxRunTime: String? = null, missed: String? = null, timezone: String? = null, ttl: String? = null): Spec =
@@ -785,6 +789,11 @@ private fun ByteArray.toDistribution(v: Any?): Distribution = Distribution(
 private fun ByteArray.toEachResult(v: Any?): EachResult = EachResult(
     if (v.field("part") == null) null else (v.field("part") as Number).toInt(),
     if (v.field("error") == null) null else fromFailure(v.field("error")),
+)
+
+private fun ByteArray.toEtcdCondition(v: Any?): EtcdCondition = EtcdCondition(
+    v.field("key") as String,
+    (v.field("create_revision") as Number).toLong(),
 )
 
 private fun ByteArray.toFencingConstants(v: Any?): FencingConstants = FencingConstants(

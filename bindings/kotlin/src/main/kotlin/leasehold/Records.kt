@@ -167,6 +167,17 @@ internal data class EachResult(
     val error: LockException?,
 )
 
+/**
+ * The comparison for an etcd transaction that is true only while etcd has a lease: the key's create
+ * revision equals the given one.
+ */
+public data class EtcdCondition(
+    /** The holder's key. */
+    val key: String,
+    /** The revision at which the key was created. */
+    val createRevision: Long,
+)
+
 /** The constants for HTTP and Redis. */
 internal data class FencingConstants(
     val httpHeader: String,

@@ -18,6 +18,7 @@ import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.async
 import kotlinx.coroutines.runBlocking
 import leasehold.fencing.Dialect
+import leasehold.fencing.EtcdFencing
 import leasehold.fencing.FencingColumn
 import leasehold.fencing.FencingTable
 import leasehold.fencing.FencingValidator
@@ -34,6 +35,13 @@ import org.junit.jupiter.params.provider.EnumSource
  */
 internal class FencingTest {
     private val maxToken = (1L shl 53) - 1
+
+    @Test
+    fun `the etcd helper rejects a lease of another store`(): Unit = runBlocking {
+        val lease = Leasehold.connect("memory://").lock("a").acquire()
+        assertFailsWith<UnsupportedException> { EtcdFencing.condition(lease) }
+        lease.release()
+    }
 
     private fun assertSuperseded(token: Long, write: () -> Unit) {
         val error = assertFailsWith<LockLostException> { write() }

@@ -226,7 +226,7 @@ internal class LossTest {
     @Test
     fun `a throwing onLost callback affects neither the release nor the body's exception`() = test { client, other ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
-        assertEquals(lease.fencingToken, other.forceRelease("a", "a test"))
+        assertTrue(other.forceRelease("a", "a test"))
         // The holder learns of a force release at its next renewal.
         assertFailsWith<LockLostException> { lease.extend(1.hours) }
         assertEquals(LeaseEvent.Lost(LostReason.REVOKED), lease.events.first())

@@ -9,6 +9,7 @@ import kotlin.io.path.writeText
 import kotlin.test.assertContains
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
+import kotlin.test.assertFalse
 import kotlin.test.assertIs
 import kotlin.test.assertNotNull
 import kotlin.test.assertNull
@@ -104,9 +105,9 @@ internal class ManagerTest {
         }
         assertFailsWith<LockLostException> { lease.extend(20.seconds) }
         val other = manager.lock("a").acquire()
-        assertNull(manager.forceRelease("a", "now", lease.fencingToken))
+        assertFalse(manager.forceRelease("a", "now", lease.fencingToken))
         assertEquals(RequestReleaseStatus.STILL_HELD, manager.requestRelease("a", "now", 20.milliseconds).status)
-        assertEquals(other.fencingToken, manager.forceRelease("a", "now"))
+        assertTrue(manager.forceRelease("a", "now"))
         other.release()
     }
 
@@ -183,7 +184,7 @@ internal class ManagerTest {
             val prices = manager.rwlock("prices")
             manager.acquire(prices.write()).use { assertTrue(manager.tryAcquire(prices.read()).isEmpty) }
             assertTrue(!manager.isLocked("a"))
-            assertNull(manager.forceRelease("a", "none"))
+            assertFalse(manager.forceRelease("a", "none"))
             assertEquals(RequestReleaseStatus.NOT_HELD, manager.revoke("a", "none", JavaDuration.ofMillis(20)).status)
             assertEquals(listOf("local", "main"), manager.health().map { it.store })
             assertEquals(emptyList(), manager.listUsage().filter { it.held > 0 })

@@ -70,7 +70,7 @@ internal class RecipesTest {
     fun `losing leadership cancels the body`(store: Store) = store.test { client ->
         val error = assertFailsWith<LockLostException> {
             client.election("e", ttl = 3.seconds).withLeadership("a") { leadership ->
-                assertEquals(leadership.fencingToken, client.forceRelease("e", "a test"))
+                assertTrue(client.forceRelease("e", "a test"))
                 try {
                     awaitCancellation()
                 } finally {
@@ -156,7 +156,7 @@ internal class RecipesTest {
     fun `losing barrier membership cancels the body`(store: Store) = store.test { client ->
         val error = assertFailsWith<LockLostException> {
             client.doubleBarrier("b", 1, ttl = 3.seconds).withBarrier { guard ->
-                assertEquals(guard.fencingToken, client.forceRelease("b", "a test"))
+                assertTrue(client.forceRelease("b", "a test"))
                 awaitCancellation()
             }
         }
@@ -168,7 +168,7 @@ internal class RecipesTest {
     @EnumSource
     fun `leaving a barrier reports a lost membership`(store: Store) = store.test { client ->
         val guard = client.barrier(parties = 1).enter()
-        assertEquals(guard.fencingToken, client.forceRelease("b", "a test"))
+        assertTrue(client.forceRelease("b", "a test"))
         // The holder learns of a force release at its next renewal.
         assertFailsWith<LockLostException> { guard.extend(1.hours) }
         assertFailsWith<LockLostException> { guard.leave() }

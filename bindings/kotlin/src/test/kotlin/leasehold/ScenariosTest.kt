@@ -164,7 +164,7 @@ private class Runner(store: Store) {
             "request_result" -> assertEquals(step.expect, releaseRequests.getValue(step.who).await())
             "force_release" -> {
                 val token = if (step.who.isEmpty()) null else lease(step).fencingToken
-                assertEquals(step.boolean("expect"), adminClient.forceRelease(step.lock, "a test", token) != null)
+                assertEquals(step.boolean("expect"), adminClient.forceRelease(step.lock, "a test", token))
             }
             "check" -> assertEquals(step.expect, okOrErrorCode { lease(step).check(step.ms("min") ?: Duration.ZERO) })
             "held" -> assertEquals(step.boolean("expect"), multiLeases[step.who]?.isHeld ?: lease(step).isHeld)
