@@ -72,7 +72,7 @@ class Redis:
 
 
 class Database:
-    """A dedicated PostgreSQL or MariaDB server."""
+    """A dedicated PostgreSQL, MariaDB or etcd server."""
 
     def __init__(self, program: Path, name: str) -> None:
         self.name = name
@@ -100,19 +100,33 @@ def _skip_or_fail(reason: str, name: str = "redis") -> None:
     pytest.skip(reason)
 
 
-@pytest.fixture(scope="session", params=["postgresql", "mariadb"])
-def database(request: pytest.FixtureRequest) -> Iterator[Database]:
-    """Each database server. Skips the test if the server is missing, unless `REQUIRE` lists it."""
+def run_database(name: str) -> Iterator[Database]:
+    """The body of a fixture. Skips the test if the server is missing, unless `REQUIRE` lists it."""
     program = TARGET / "debug" / "deployment"
     if not program.exists():
-        _skip_or_fail(
-            f"{program} is missing: cargo build -p leasehold-testkit --bins", request.param
-        )
-    database = Database(program, request.param)
+        _skip_or_fail(f"{program} is missing: cargo build -p leasehold-testkit --bins", name)
+    database = Database(program, name)
     if database.absent is not None:
-        _skip_or_fail(database.absent, request.param)
+        _skip_or_fail(database.absent, name)
     yield database
     database.stop()
+
+
+@pytest.fixture(scope="session")
+def postgresql() -> Iterator[Database]:
+    yield from run_database("postgresql")
+
+
+@pytest.fixture(scope="session")
+def mariadb() -> Iterator[Database]:
+    yield from run_database("mariadb")
+
+
+@pytest.fixture(params=["postgresql", "mariadb"])
+def database(request: pytest.FixtureRequest) -> Database:
+    """Each SQL server."""
+    server: Database = request.getfixturevalue(request.param)
+    return server
 
 
 #: Whether this is `make soak`, which repeats the whole suite on Redis. test_redis.py always runs.

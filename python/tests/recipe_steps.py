@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import datetime
 from typing import Any
 
 from leasehold import Client, PermanentFailure, SagaContext, SagaStep, ServiceInstance, Tick
@@ -44,7 +45,7 @@ def last_run(client: Client, step: Step) -> object:
 
 
 def schedule(client: Client, step: Step) -> object:
-    ticks: list[float] = []
+    ticks: list[datetime] = []
     every = step["period"] / 1000 if "period" in step else None
 
     @client.scheduled(step["lock"], cron=step.get("cron"), every=every)

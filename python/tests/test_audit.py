@@ -27,7 +27,7 @@ def test_callback_receives_start_and_outcome() -> None:
     log = AuditLog()
     client = leasehold.connect("memory://", audit=log.events.put)
     lease = client.lock("a", note="custom").acquire()
-    assert client.force_release("a", reason="a test") == lease.fencing_token
+    assert client.force_release("a", reason="a test")
     lease.release()
     started, done = log.next(), log.next()
     assert (started.action, started.outcome, started.lock, started.reason) == (
@@ -70,7 +70,7 @@ def test_call_on_closed_client_emits_no_event(caplog: pytest.LogCaptureFixture) 
     with pytest.raises(leasehold.ShutDown):
         client.force_release("a", reason="late")
     other = leasehold.connect("memory://", audit=log.events.put)
-    assert other.force_release("a", reason="none") is None
+    assert other.force_release("a", reason="none") is False
     assert [log.next().outcome for _ in range(2)] == ["started", "not_held"]
 
 

@@ -41,6 +41,8 @@ Acquirer = Callable[[_Acquirable[Any]], Coroutine[Any, Any, None]]
 each_style = pytest.mark.parametrize("acquire", [scoped, unscoped])
 
 
+# A task that is cancelled before its first step never acquires its campaign.
+@pytest.mark.filterwarnings("ignore:the campaign .* was never acquired")
 @each_style
 @pytest.mark.parametrize("kind", LOCK_FACTORIES)
 def test_cancel_after_n_iterations_uncontended(

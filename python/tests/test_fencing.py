@@ -13,7 +13,6 @@ from contextlib import closing
 from functools import partial
 from importlib import import_module
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
@@ -258,26 +257,23 @@ def test_autocommit_connection_is_rejected(tmp_path: Path) -> None:
         cursor.execute("COMMIT")
 
 
-def test_psycopg_transaction_status_is_detected() -> None:
-    """Uses a fake psycopg cursor. Its ``autocommit`` stays true inside ``transaction()``."""
-
-    def cursor(status: int) -> Any:
-        connection = SimpleNamespace(
-            autocommit=True, info=SimpleNamespace(transaction_status=status)
-        )
-        fake = SimpleNamespace(rowcount=-1, connection=connection)
-        fake.execute = lambda *_: setattr(fake, "rowcount", 1)
-        return fake
-
-    table = fencing.FencingTable("fences", "postgresql")
-    idle, in_transaction = 0, 2
-    table.validate(cursor(in_transaction), "the log", 7)
-    with pytest.raises(leasehold.InvalidInput, match="commits each statement"):
-        table.validate(cursor(idle), "the log", 7)
-    pipelined = cursor(in_transaction)
-    pipelined.connection.pgconn = SimpleNamespace(pipeline_status=1)
-    with pytest.raises(TypeError, match="pipeline mode"):
-        table.validate(pipelined, "the log", 7)
+@pytest.mark.rest
+def test_autocommit_is_rejected_if_the_driver_does_not_report_it(database: Database) -> None:
+    dialect: Literal["postgresql", "mariadb"]
+    dialect = "postgresql" if database.name == "postgresql" else "mariadb"
+    table = fencing.FencingTable(f"fences_{database.next_id()}", dialect)
+    with closing(connection_factory(database)()) as connection:
+        if dialect == "postgresql":
+            connection.autocommit = True
+        else:
+            connection.autocommit(True)
+        cursor = connection.cursor()
+        table.create(cursor)
+        with pytest.raises(leasehold.InvalidInput, match="commits each statement"):
+            table.validate(cursor, "the log", 7)
+        cursor.execute("BEGIN")
+        table.validate(cursor, "the log", 7)
+        cursor.execute("COMMIT")
 
 
 def test_invalid_arguments_are_rejected() -> None:

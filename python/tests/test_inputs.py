@@ -192,7 +192,7 @@ def test_errors_do_not_contain_password(url: Any) -> None:
             call()
         error: BaseException | None = caught.value
         while error is not None:
-            assert "canary" not in repr(error) + str(error)
+            assert "canary" not in f"{error!r} {error} {vars(error)}"
             error = error.__cause__ or error.__context__
 
 

@@ -27,7 +27,7 @@ def test_readers_share_and_writer_excludes(client: leasehold.Client) -> None:
         third.release()
     with prices.write() as writer:
         assert (writer.mode, writer.epoch) == (leasehold.LockMode.EXCLUSIVE, None)
-        assert writer.fencing_token > one.epoch
+        assert one.epoch is not None and writer.fencing_token > one.epoch
         assert prices.read().acquire(blocking=False) is None
     wait_until_free(client, "prices")
     assert repr(prices) == "<RwLock 'prices'>"
@@ -176,12 +176,12 @@ def test_force_release_revokes_lease(client: leasehold.Client) -> None:
     with pytest.raises(leasehold.LockLost) as caught, client.lock("a", ttl=3) as lease:
         assert (
             client.force_release("a", reason="a test", fencing_token=lease.fencing_token + 1)
-            is None
+            is False
         )
-        assert client.force_release("a", reason="a test") == lease.fencing_token
+        assert client.force_release("a", reason="a test")
         assert lease.lost.wait(TIMEOUT)
     assert caught.value.reason == "revoked"
-    assert asyncio.run(client.force_release_async("a", reason="a test")) is None
+    assert asyncio.run(client.force_release_async("a", reason="a test")) is False
     with pytest.raises(TypeError):
         client.force_release("a", reason=None)  # type: ignore[arg-type]
 
@@ -189,7 +189,7 @@ def test_force_release_revokes_lease(client: leasehold.Client) -> None:
 def test_with_raises_after_unnoticed_force_release(client: leasehold.Client) -> None:
     """No renewal has detected the loss yet, so the release at the end of the block reports it."""
     with pytest.raises(leasehold.LockLost) as caught, client.lock("a") as lease:
-        assert client.force_release("a", reason="a test") == lease.fencing_token
+        assert client.force_release("a", reason="a test")
     assert caught.value.reason == lease.lost_reason == "revoked"
 
     async def main() -> None:
@@ -202,7 +202,7 @@ def test_with_raises_after_unnoticed_force_release(client: leasehold.Client) -> 
 
 def test_force_release_revokes_reader_of_never_written_lock(client: leasehold.Client) -> None:
     with pytest.raises(leasehold.LockLost), client.rwlock("a", ttl=3).read() as lease:
-        assert client.force_release("a", reason="a test") == lease.fencing_token
+        assert client.force_release("a", reason="a test")
         assert first_holder(client.inspect("a")) is None
         assert lease.lost.wait(TIMEOUT)
 

@@ -7,8 +7,10 @@ import contextlib
 import dataclasses
 import functools
 import inspect
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import PurePath
+from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
 
@@ -154,7 +156,13 @@ class Order:
 
 
 @pytest.mark.parametrize(
-    "value", [User(), object(), Session(), Order(Session()), [User()], lambda: 1, {"a", "b"}]
+    "value",
+    [
+        *(User(), object(), Session(), Order(Session()), [User()], lambda: 1, {"a", "b"}),
+        deque([{"a", "b"}]),
+        {"tags": {"a", "b"}}.values(),
+        SimpleNamespace(order=Order(SimpleNamespace(tags={"a", "b"}))),
+    ],
 )
 @pytest.mark.parametrize("template", ["a:{value}", "a:{value!r}", "a:{value!s:>8}"])
 def test_value_without_stable_text_is_rejected(template: str, value: object) -> None:

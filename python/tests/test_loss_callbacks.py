@@ -133,10 +133,10 @@ def test_async_callback_without_loop_is_rejected(
         raise AssertionError("the callback must not run without a loop")
 
     lease = client.lock("a", max_hold=0.1).acquire()
-    lease.on_lost(callback)
+    # The lambda hides the coroutine until it is called.
+    lease.on_lost(lambda reason: callback(reason))
     failure = failures.get(timeout=TIMEOUT)
     assert failure.exc_type is TypeError
-    assert "callback" in str(failure.exc_value)
     assert "event loop" in str(failure.exc_value)
 
 

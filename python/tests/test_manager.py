@@ -115,7 +115,7 @@ def test_async_api(manager: Manager) -> None:
             assert (await asyncio.wait_for(received.get(), TIMEOUT)).reason == "now"
         health = await manager.health_async()
         assert [it.store for it in health] == ["local", "main"]
-        assert await manager.force_release_async("a", reason="none") is None
+        assert await manager.force_release_async("a", reason="none") is False
         assert (await manager.revoke_async("a", reason="none", grace_period=1)).status == "not_held"
         assert await manager.close_async(5)
 
@@ -144,11 +144,8 @@ def test_revoke_and_force_release(manager: Manager) -> None:
         lease.extend(20)
     assert lease.lost_reason == "revoked"
     other = manager.lock("a").acquire()
-    assert manager.force_release("a", reason="now", fencing_token=lease.fencing_token) is None
-    assert (
-        manager.force_release("a", reason="now", fencing_token=other.fencing_token)
-        == other.fencing_token
-    )
+    assert manager.force_release("a", reason="now", fencing_token=lease.fencing_token) is False
+    assert manager.force_release("a", reason="now", fencing_token=other.fencing_token)
     other.release()
 
 

@@ -230,16 +230,20 @@ def test_try_acquire_each_returns_result_per_lock(client: leasehold.Client) -> N
     )
     with client.try_acquire_each(["b"]) as nothing:
         assert nothing.leases == []
+        assert not nothing and not nothing.is_held()
+        with pytest.raises(leasehold.LockLost):
+            nothing.check()
         assert nothing[0] is None
     other.release()
 
 
 def test_try_acquire_each_isolates_errors(client: leasehold.Client) -> None:
     with client.semaphore("slots", 2), client.try_acquire_each(["a", "slots"]) as each:
-        one, invalid = each
-        assert isinstance(one, leasehold.Lease)
-        assert isinstance(invalid, leasehold.InvalidInput)
-        assert invalid.name == "slots"
+        assert each.leases == [each[0]]
+        with pytest.raises(leasehold.InvalidInput) as raised:
+            list(each)
+        assert each.errors == {"slots": raised.value}
+        assert raised.value.name == "slots"
     for names in (["a", "b", "a"], ["a", ""]):
         with pytest.raises(leasehold.InvalidInput):
             client.try_acquire_each(names).acquire()

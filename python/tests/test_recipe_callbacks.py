@@ -6,6 +6,7 @@ import asyncio
 import functools
 import threading
 from collections.abc import Iterator
+from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
@@ -53,7 +54,7 @@ def test_cancelling_a_job_abandons_its_run(client: Client) -> None:
 
 def test_max_run_time_cancels_a_run_and_the_schedule_continues(client: Client) -> None:
     async def main() -> None:
-        cancelled: asyncio.Queue[float] = asyncio.Queue()
+        cancelled: asyncio.Queue[datetime] = asyncio.Queue()
 
         @client.scheduled("j", every=1, max_run_time=0.2)
         async def job(tick: Tick) -> None:

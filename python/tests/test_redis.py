@@ -398,7 +398,7 @@ def test_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
     redis.command("admin SET a data")
     with pytest.raises(leasehold.InvalidInput, match="foreign"):
         client.force_release("a", reason="stuck")
-    assert client.force_release("a", reason="stuck", foreign=True) == 0
+    assert client.force_release("a", reason="stuck", foreign=True)
     assert not client.is_locked("a")
 
 

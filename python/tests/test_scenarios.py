@@ -160,11 +160,11 @@ class ScenarioRunner:
         except leasehold.LockError as error:
             return error.code
         found = []
-        for lock, one in zip(step["locks"], each, strict=True):
-            if isinstance(one, leasehold.LockError):
-                found.append(one.code)
+        for index, lock in enumerate(step["locks"]):
+            if lock in each.errors:
+                found.append(each.errors[lock].code)
             else:
-                found.append(self.record_lease({"who": f"{step['who']}.{lock}"}, one))
+                found.append(self.record_lease({"who": f"{step['who']}.{lock}"}, each[index]))
         return found
 
     def leader_matches(self, step: Step, leader: leasehold.Leader | None) -> bool:
@@ -294,7 +294,7 @@ class ScenarioRunner:
             case "force_release":
                 token = self.named_lease(who).fencing_token if who else None
                 assert (
-                    observer.force_release(lock, reason="a test", fencing_token=token) is not None
+                    observer.force_release(lock, reason="a test", fencing_token=token)
                 ) is expect
             case "check":
                 assert error_code(lambda: self.leases[who].check(step["min"] / 1000)) == expect

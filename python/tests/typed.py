@@ -34,7 +34,7 @@ def recipes() -> None:
         assert_type(guard, leasehold.BarrierGuard)
     assert_type(client.count_down_latch("l", 2).count_down(), int)
     with client.try_acquire_each(["a"]) as each:
-        assert_type(each[0], leasehold.Lease | leasehold.LockError | None)
+        assert_type(each[0], leasehold.Lease | None)
     with leasehold.AdaptiveTtl().wrap(client.lock("a")) as lease:
         assert_type(lease, leasehold.Lease)
 

@@ -70,20 +70,31 @@ class _Acquirable(ContextManager, Generic[_L]):
     @overload
     def acquire(self, blocking: bool = True, timeout: Duration | None = -1) -> _L | None: ...
     def acquire(self, blocking: bool = True, timeout: Duration | None = -1) -> _L | None:
-        """Acquires the lock and returns its lease. Release it with ``release()`` on either object.
+        """Acquires the lock, like ``threading.Lock.acquire``.
 
-        The arguments are those of ``threading.Lock.acquire``. Returns ``None`` if the lock is busy
-        and ``blocking`` is false, or if it is still busy after ``timeout``::
+        Args:
+            blocking: Whether to wait if the lock is busy.
+            timeout: How long to wait, in seconds. With -1 or ``None``, the lock's ``wait`` applies.
 
-            if lock.acquire(timeout=5):
-                try:
-                    work()
-                finally:
-                    lock.release()
+        Returns:
+            The lease, or ``None`` if the lock is busy and ``blocking`` is false, or is still busy
+            after ``timeout``. Release it with ``release()`` on either object.
 
-        Without a ``timeout``, the lock's ``wait`` applies, and ``LockTimeout`` is raised when that
-        expires. In a running event loop, issues a ``RuntimeWarning`` if it has to wait, and raises
-        ``RuntimeError`` if it would wait for a task of that loop.
+        Raises:
+            LockTimeout: No ``timeout`` was given, and the lock's ``wait`` expired.
+            InvalidInput: The name or an option is invalid.
+            StoreUnavailable: The store did not respond in time.
+            RuntimeError: The call would wait for a task of this thread's event loop. Any other wait
+                in a running loop causes a ``RuntimeWarning``.
+
+        Examples:
+            >>> lock = client.lock("report")
+            >>> if lock.acquire(timeout=5):
+            ...     try:
+            ...         print("working")
+            ...     finally:
+            ...         status = lock.release()
+            working
         """
         limit = _wait_limit(blocking, timeout)
         operation = self._start(not blocking, limit)
@@ -104,7 +115,15 @@ class _Acquirable(ContextManager, Generic[_L]):
     async def acquire_async(
         self, blocking: bool = True, timeout: Duration | None = -1
     ) -> _L | None:
-        """Like ``acquire``, for asyncio. If it is cancelled, the lock is not held."""
+        """Like ``acquire``, for asyncio. If it is cancelled, the lock is not held.
+
+        Examples:
+            >>> async def main():
+            ...     lease = await client.lock("report").acquire_async()
+            ...     print(await lease.release_async())
+            >>> asyncio.run(main())
+            released
+        """
         limit = _wait_limit(blocking, timeout)
         operation = self._start(not blocking, limit)
         try:
@@ -119,10 +138,21 @@ class _Acquirable(ContextManager, Generic[_L]):
 
     def release(self) -> ReleaseStatus:
         """Releases the lease that the calling thread or task acquired last through this object.
+
         If the caller has none, releases the oldest one, so another thread may release a lock.
 
-        Raises ``RuntimeError`` if this object has no lease from ``acquire()``. Raises ``LockLost``
-        if the lease was lost, unless that would mask an exception that is being handled.
+        Returns:
+            The outcome of the release.
+
+        Raises:
+            RuntimeError: This object has no lease from ``acquire()``.
+            LockLost: The lease was lost. It is not raised while another exception is being handled.
+
+        Examples:
+            >>> lock = client.lock("report")
+            >>> lease = lock.acquire()
+            >>> print(lock.release())
+            released
         """
         lease = self._untrack()
         return _raise_if_lost(lease, lease.release())

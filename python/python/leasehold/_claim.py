@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from leasehold import _scope
 from leasehold._acquirable import _Acquirable
-from leasehold._decorator import is_async, require_finished, require_not_awaitable
+from leasehold._functions import is_async, require_finished, require_not_awaitable
 from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import take, wait, wait_async
 from leasehold._protocol import Acquisition

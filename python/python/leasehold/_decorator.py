@@ -7,12 +7,10 @@ would run without the lock.
 from __future__ import annotations
 
 import functools
-import inspect
 from collections.abc import Callable, Coroutine
-from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager
 from typing import Any, ParamSpec, Protocol, TypeVar, overload
 
-from leasehold._options import describe_value
+from leasehold._functions import is_async, require_finished, require_function, require_not_awaitable
 from leasehold._template import compile_template
 from leasehold.errors import LockTimeout
 from leasehold.lock import Lock
@@ -68,34 +66,3 @@ def decorate(
             return None
 
     return run_async if is_async(function) else run
-
-
-def is_async(function: object) -> bool:
-    return any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
-
-
-def require_function(function: Callable[..., object]) -> None:
-    if isinstance(function, type) or not callable(function):
-        raise TypeError(f"cannot lock {describe_value(function)}: expected a function")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise _deferred_body(function, "is a generator", "acquire the lock inside it")
-
-
-def require_not_awaitable(function: Callable[..., object], result: _T) -> _T:
-    if inspect.isawaitable(result):
-        if inspect.iscoroutine(result):
-            result.close()
-        raise _deferred_body(function, "returned an awaitable", "use `async def`")
-    return result
-
-
-def require_finished(function: Callable[..., object], result: _T) -> _T:
-    # `contextlib.contextmanager` hides its generator in one of these.
-    managers = (_GeneratorContextManager, _AsyncGeneratorContextManager)
-    if inspect.isgenerator(result) or inspect.isasyncgen(result) or isinstance(result, managers):
-        raise _deferred_body(function, "returned a generator", "acquire the lock inside it")
-    return result
-
-
-def _deferred_body(function: object, problem: str, fix: str) -> TypeError:
-    return TypeError(f"{function!r} {problem}, whose body would run after the release: {fix}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, cast
@@ -43,6 +44,22 @@ def duration(what: str, value: Duration) -> str:
     if isinstance(value, bool) or not hasattr(value, "__float__"):
         raise type_error(what, value, "seconds, a timedelta or text such as '30s'")
     return repr(float(value))
+
+
+def lease_duration(what: str, value: Duration) -> str:
+    """Like ``duration``, but warns about a number such as 30000, which suggests milliseconds."""
+    if isinstance(value, int) and 0 < value < 10**7 and value % 1000 == 0 and value % 3600 != 0:
+        warnings.warn(
+            f"{what} is {value}, and a number means seconds: write '{value}ms' for milliseconds, "
+            f"or '{value}s' if you mean seconds",
+            RuntimeWarning,
+            stacklevel=1,
+        )
+    return duration(what, value)
+
+
+def _optional_lease_duration(what: str, value: Duration | None) -> str | None:
+    return None if value is None else lease_duration(what, value)
 
 
 def optional_duration(what: str, value: Duration | None) -> str | None:
@@ -109,10 +126,10 @@ def owner_id(what: str, value: Owner | None) -> str | None:
 
 
 _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
-    "ttl": duration,
-    "wait": optional_duration,
+    "ttl": lease_duration,
+    "wait": _optional_lease_duration,
     "renew": require_bool,
-    "max_hold": optional_duration,
+    "max_hold": _optional_lease_duration,
     "min_hold": optional_duration,
     "owner": owner_id,
     "priority": require_int,

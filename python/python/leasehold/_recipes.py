@@ -199,8 +199,17 @@ class _Recipes(Source):
     ) -> Batcher:
         """Returns a batcher, which sends the acquires of concurrent callers as one request.
 
-        A batch is sent when it has ``size`` requests (1 to 1,000; by default 100), or
-        ``flush_interval`` after its first (by default 2 ms).
+        Args:
+            size: A batch is sent when it has this many requests, from 1 to 1,000. The default is
+                100.
+            flush_interval: A batch is also sent this long after its first request, in seconds. The
+                default is 2 ms.
+
+        Examples:
+            >>> batcher = client.batcher(size=100, flush_interval="2ms")
+            >>> with batcher.lock("order:42") as lease:
+            ...     lease.name
+            'order:42'
         """
         interval = optional_duration("flush_interval", flush_interval)
         spec = _protocol.open_batcher(size=optional_int("size", size), flush_interval=interval)

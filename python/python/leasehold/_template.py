@@ -10,7 +10,8 @@ import dataclasses
 import inspect
 import re
 import string
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import UserList, deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set, ValuesView
 from typing import Any
 
 from leasehold._options import require_name
@@ -80,7 +81,7 @@ class _StableFormatter(string.Formatter):
 
 def _find_instability(value: object, text: str) -> str | None:
     """Returns why ``text`` may differ for a value that equals ``value``."""
-    for part in _parts(value, set()):
+    for part in _parts(value, text, {}):
         # The address of a built-in such as None can be short enough to occur by chance. The core
         # recognizes the default text of those.
         is_builtin = type(part).__module__ == "builtins"
@@ -91,19 +92,30 @@ def _find_instability(value: object, text: str) -> str | None:
     return None
 
 
-def _parts(value: object, seen: set[int]) -> Iterator[object]:
-    """Yields ``value`` and everything that it contains."""
-    yield value
-    children: Sequence[object]
-    if isinstance(value, Mapping):
-        children = [*value.keys(), *value.values()]
-    elif isinstance(value, list | tuple | set | frozenset):
-        children = list(value)
-    elif dataclasses.is_dataclass(value):
-        children = [getattr(value, field.name, None) for field in dataclasses.fields(value)]
-    else:
+def _parts(value: object, text: str, seen: dict[int, object]) -> Iterator[object]:
+    """Yields ``value`` and everything in it that ``text`` may show."""
+    if id(value) in seen:
         return
-    if id(value) not in seen:
-        seen.add(id(value))
-        for child in children:
-            yield from _parts(child, seen)
+    # The reference keeps the id from being reused for a temporary object.
+    seen[id(value)] = value
+    yield value
+    for child in _children(value, text):
+        yield from _parts(child, text, seen)
+
+
+def _children(value: object, text: str) -> Iterable[object]:
+    if isinstance(value, Mapping):
+        return [*value.keys(), *value.values()]
+    if isinstance(value, list | tuple | deque | UserList | Set | ValuesView):
+        return list(value)
+    if dataclasses.is_dataclass(value):
+        return [getattr(value, field.name, None) for field in dataclasses.fields(value)]
+    # Generated texts such as those of attrs and pydantic have the form `name=value`. Other
+    # attributes are skipped, because those of an ORM's object lead to all of its session.
+    names = re.findall(r"(\w+)=", text)
+    attributes = [inspect.getattr_static(value, name, None) for name in names]
+    return [
+        getattr(value, name, None) if inspect.ismemberdescriptor(attribute) else attribute
+        for name, attribute in zip(names, attributes, strict=True)
+        if attribute is not None
+    ]

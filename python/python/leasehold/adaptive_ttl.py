@@ -17,12 +17,13 @@ from leasehold.types import Duration
 class AdaptiveTtl:
     """Estimates a ttl and a wait from this process's recent hold and wait times.
 
-    Use one for each lock, or for each group of locks that are used alike::
+    Use one for each lock, or for each group of locks that are used alike.
 
-        reports = leasehold.AdaptiveTtl()
-        with reports.wrap(client.lock("report")) as lease:
-            ...
-        print(reports.estimate().summary)
+    Examples:
+        >>> reports = leasehold.AdaptiveTtl()
+        >>> with reports.wrap(client.lock("report")):
+        ...     pass
+        >>> summary = reports.estimate().summary
     """
 
     __slots__ = ("_handle",)
@@ -37,11 +38,19 @@ class AdaptiveTtl:
         return AdaptiveLock(lock, self._handle)
 
     def record_hold(self, hold: Duration) -> None:
-        """Records a hold time that was measured without ``wrap``."""
+        """Records a hold time that was measured without ``wrap``.
+
+        Args:
+            hold: How long the lock was held, in seconds.
+        """
         call_local(self._handle, _protocol.record_sample(hold=duration("hold", hold)))
 
     def record_wait(self, wait: Duration) -> None:
-        """Records a wait time that was measured without ``wrap``."""
+        """Records a wait time that was measured without ``wrap``.
+
+        Args:
+            wait: How long the caller waited, in seconds.
+        """
         call_local(self._handle, _protocol.record_sample(wait=duration("wait", wait)))
 
     def estimate(self) -> TtlEstimate:

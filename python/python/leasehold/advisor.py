@@ -33,10 +33,24 @@ def advise(
 ) -> Advice:
     """Recommends a store and its settings, with reasons. It needs no client, and does no I/O.
 
-    ``concurrency`` is the peak number of acquires per second, 100 by default. ``latency`` is the
-    target for the 99th percentile of an uncontended acquire. ``holders`` is how many callers may
-    hold one lock together, 1 by default. The other defaults are ``session``, ``normal``,
-    ``single-dc``, ``acceptable`` and ``medium``. Raises ``InvalidInput`` for an invalid value.
+    Args:
+        concurrency: The peak number of acquires per second. The default is 100.
+        consistency: The default is ``"session"``, in which fencing tokens stop a stale holder.
+        criticality: The default is ``"normal"``.
+        geography: Where the clients run. The default is ``"single-dc"``.
+        latency: The target for the 99th percentile of an uncontended acquire, in seconds.
+        failure_tolerance: The downtime that a failed server may cause. The default is
+            ``"acceptable"``.
+        compliance: The regulations that apply.
+        cost: The budget. The default is ``"medium"``.
+        holders: How many callers may hold one lock together. The default is 1.
+        read_mostly: Whether most callers only read the resource.
+
+    Raises:
+        InvalidInput: A value is invalid.
+
+    Examples:
+        >>> report = leasehold.advise(concurrency=5000, consistency="strong").text
     """
     request = _protocol.advise(
         concurrency=optional_int("concurrency", concurrency),

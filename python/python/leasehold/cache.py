@@ -11,7 +11,7 @@ from typing import Any, ParamSpec, TypeVar, cast
 
 from leasehold import _protocol
 from leasehold._claim import Claim, NotGranted, describe, spawn
-from leasehold._decorator import is_async, require_function
+from leasehold._functions import is_async, require_function
 from leasehold._native import Handle
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import require_name

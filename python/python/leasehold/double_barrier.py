@@ -28,9 +28,18 @@ class BarrierGuard(_NamedLease):
     def leave(self, timeout: Duration | None = None) -> None:
         """Leaves, and blocks until all members have. ``release()`` leaves without waiting.
 
-        Raises ``LockTimeout`` after ``timeout``, which defaults to the barrier's ``wait``, and
-        ``LockLost`` if the lease had ended. After a timeout or an interrupt the member has left,
-        and can call this again to keep waiting.
+        After a timeout or an interrupt the member has left, and can call this again to keep
+        waiting.
+
+        Args:
+            timeout: How long to wait, in seconds. The default is the barrier's ``wait``.
+
+        Raises:
+            LockTimeout: Some members have not left in time.
+            LockLost: The lease had ended.
+
+        Examples:
+            >>> client.double_barrier("step", parties=1).enter().leave(timeout=5)
         """
         reject_in_loop("leave()", "await leave_async()")
         operation = self._start_leave(optional_duration("timeout", timeout))
@@ -75,6 +84,11 @@ class DoubleBarrier(_Acquirable[BarrierGuard]):
 
     Unlike with ``threading.Barrier``, a party that times out or crashes does not break the barrier.
     The others keep waiting for a replacement.
+
+    Examples:
+        >>> with client.double_barrier("step", parties=1, wait="1m"):
+        ...     print("all have arrived")
+        all have arrived
     """
 
     __slots__ = ("_parties", "_target")
@@ -91,7 +105,19 @@ class DoubleBarrier(_Acquirable[BarrierGuard]):
         return self._parties
 
     def enter(self) -> BarrierGuard:
-        """Blocks until all parties have arrived. Call ``leave()`` on the result afterwards."""
+        """Blocks until all parties have arrived.
+
+        Returns:
+            The membership. Call its ``leave()`` afterwards.
+
+        Raises:
+            LockTimeout: The barrier's ``wait`` expired.
+            InvalidInput: The name has another number of parties.
+
+        Examples:
+            >>> member = client.double_barrier("step", parties=1).enter()
+            >>> member.leave()
+        """
         return self.acquire()
 
     async def enter_async(self) -> BarrierGuard:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import AsyncIterator, Iterator
 from typing import Unpack
 
@@ -20,14 +21,11 @@ from leasehold.types import LockOptions
 class Election:
     """An election with at most one leader at a time, from ``client.election(name)``.
 
-    For example::
-
-        election = client.election("primary")
-        with election.campaign("10.0.0.7:5432") as leadership:
-            ...
-
-        for leader in election.observe():
-            print("no leader" if leader is None else leader.value)
+    Examples:
+        >>> election = client.election("primary")
+        >>> with election.campaign("10.0.0.7:5432"):
+        ...     election.leader().value
+        b'10.0.0.7:5432'
     """
 
     __slots__ = ("_name", "_source")
@@ -44,13 +42,24 @@ class Election:
     def campaign(self, value: str | bytes = b"", **options: Unpack[LockOptions]) -> Campaign:
         """Returns a candidacy. Acquiring it waits until this candidate is the leader.
 
-        ``value`` is published while it leads: at most 60 KiB, with a ``str`` encoded as UTF-8. The
-        options are those of ``Client.lock``.
+        Args:
+            value: What is published while it leads: at most 60 KiB, with a ``str`` encoded as
+                UTF-8.
+            **options: The options of ``Client.lock``.
+
+        Examples:
+            >>> with client.election("primary").campaign("10.0.0.7:5432", ttl="10s") as leadership:
+            ...     token = leadership.fencing_token
         """
         return Campaign(self._source, Target(self._name, options), _encode(value))
 
     def leader(self) -> Leader | None:
-        """Returns the current leader, if there is one."""
+        """Returns the current leader, if there is one.
+
+        Examples:
+            >>> print(client.election("primary").leader())
+            None
+        """
         return call(self._source._handle, _protocol.get_leader(name=self._name), self._name)
 
     async def leader_async(self) -> Leader | None:
@@ -59,7 +68,14 @@ class Election:
         return await call_async(self._source._handle, request, self._name)
 
     def observe(self) -> LeaderObserver:
-        """Returns the current leader and then each change, for ``for`` or ``async for``."""
+        """Returns the current leader and then each change, for ``for`` or ``async for``.
+
+        Examples:
+            >>> election = client.election("primary")
+            >>> with election.campaign("10.0.0.7:5432"):
+            ...     next(election.observe()).value
+            b'10.0.0.7:5432'
+        """
         return LeaderObserver(self._source, self._name)
 
     def __repr__(self) -> str:
@@ -74,8 +90,17 @@ class Leadership(_NamedLease):
     def proclaim(self, value: str | bytes) -> None:
         """Publishes a new value.
 
-        Raises ``LockLost`` if the leadership has ended, and ``InvalidInput`` for more than 60 KiB.
-        After a store error the caller is still the leader, and either value may be published.
+        Args:
+            value: At most 60 KiB, with a ``str`` encoded as UTF-8.
+
+        Raises:
+            LockLost: The leadership has ended.
+            InvalidInput: The value is too long.
+            StoreUnavailable: The caller is still the leader, and either value may be published.
+
+        Examples:
+            >>> with client.election("primary").campaign("starting") as leadership:
+            ...     leadership.proclaim("10.0.0.7:5432")
         """
         self._call(_protocol.proclaim(value=_encode(value)))
 
@@ -95,13 +120,25 @@ class Leadership(_NamedLease):
 class Campaign(_Acquirable[Leadership]):
     """A candidacy, from ``election.campaign()``. Acquire it like a lock; releasing resigns."""
 
-    __slots__ = ("_value",)
+    __slots__ = ("_is_unused", "_value")
 
     def __init__(self, source: Source, target: Target, value: bytes) -> None:
         super().__init__(source, target.name, (target,))
         self._value = value
+        self._is_unused = True
+
+    def __del__(self) -> None:
+        # In the other languages and in etcd, `campaign` itself waits for the leadership.
+        if getattr(self, "_is_unused", False):
+            warnings.warn(
+                f"the campaign for election {self._name!r} was never acquired, so the caller was "
+                "not the leader: use `with election.campaign():`",
+                RuntimeWarning,
+                stacklevel=1,
+            )
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
+        self._is_unused = False
         spec = self._targets[0].spec(wait)
         message = _protocol.campaign(lock=spec, value=self._value, try_only=try_only)
         return _scope.acquire(self._source._handle, message)

@@ -6,6 +6,7 @@ Each is a ``LockError``. Most also derive from the matching built-in exception, 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
@@ -21,7 +22,7 @@ class LockError(Exception):
     retryable: bool = False
     #: Why the lease was lost, if the error reports a loss.
     reason: LostReason | None = None
-    #: The lock's name, if the error is about a lock.
+    #: The lock's name, if the error is about a lock. A URL that may have credentials is left out.
     name: str | None = None
 
 
@@ -127,7 +128,6 @@ def from_failure(failure: Mapping[str, Any], name: str | None = None) -> LockErr
     """Returns the exception for a native error, with its causes chained."""
     error = BY_CODE.get(failure["code"], InternalError)(failure["message"])
     error.retryable = failure["retryable"]
-    error.name = name
     if isinstance(error, Deadlock):
         error.cycle = tuple(failure["cycle"])
     if failure["reason"] is not None:
@@ -136,4 +136,11 @@ def from_failure(failure: Mapping[str, Any], name: str | None = None) -> LockErr
     for message in failure["causes"]:
         effect.__cause__ = NativeCause(message)
         effect = effect.__cause__
+    return _with_name(error, name)
+
+
+def _with_name(error: LockError, name: str | None) -> LockError:
+    # Error reporters record attributes, and a URL that was passed as a name may have credentials.
+    may_hold_password = name is not None and re.search(r"(?s)://.*[:@=]", name)
+    error.name = None if may_hold_password else name
     return error

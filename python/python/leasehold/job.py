@@ -8,11 +8,12 @@ import warnings
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from datetime import datetime
 from typing import TYPE_CHECKING, Self
 
 from leasehold import _protocol
 from leasehold._claim import Claim, NotGranted, describe, spawn
-from leasehold._decorator import is_async, require_function
+from leasehold._functions import is_async, require_function
 from leasehold._logging import logger
 from leasehold._native import Handle
 from leasehold._operation import reject_in_loop, running_loop
@@ -27,8 +28,8 @@ if TYPE_CHECKING:
 class Tick:
     """One run of a job, which the job's function receives."""
 
-    #: The time of the tick, in seconds since 1970. It identifies the run.
-    scheduled_at: float
+    #: The time of the tick, in UTC. It identifies the run.
+    scheduled_at: datetime
     #: The lease that keeps other runs from starting. Its loss cancels an ``async def``. A ``def``
     #: should call ``lease.check()``.
     lease: Lease

@@ -5,23 +5,26 @@ from __future__ import annotations
 import sys
 import warnings
 from collections.abc import Callable
-from typing import NoReturn, TypeVar
+from typing import Literal, NoReturn, TypeVar
 
 from leasehold import _lifecycle, _protocol
 from leasehold._callbacks import Listener, LostCallback, current_dispatcher
+from leasehold._functions import require_listener
 from leasehold._native import Failure, LeaseHandle, Operation, Subscription
 from leasehold._operation import (
     call,
     call_async,
     call_local,
+    running_loop,
     subscribe,
     take,
     to_exception,
     wait,
     wait_async,
 )
-from leasehold._options import duration
-from leasehold.errors import LockError, LockLost, Unsupported
+from leasehold._options import duration, lease_duration
+from leasehold._predicate import predicate
+from leasehold.errors import LockError, LockLost, Unsupported, _with_name
 from leasehold.lost_event import LostEvent
 from leasehold.records import LockMode, LostReason, ReleaseRequest, ReleaseStatus
 from leasehold.release_request import ReleaseRequestListener, ReleaseRequestStream
@@ -76,39 +79,93 @@ class _LeaseBase:
             self._lost = LostEvent(self._native)
         return self._lost
 
+    @predicate
     def is_held(self) -> bool:
-        """Returns whether the lease is valid, judging by the clock. Once false, it stays false."""
+        """Returns whether the lease is valid, judging by the clock. Once false, it stays false.
+
+        Examples:
+            >>> with client.lock("report") as lease:
+            ...     lease.is_held()
+            True
+        """
         return self._native.is_held()
 
-    def check(self, min_remaining: Duration = 0) -> None:
-        """Raises ``LockLost`` unless the lease is held and has at least ``min_remaining`` left."""
+    def check(self, min_remaining: Duration = 0) -> Literal[True]:
+        """Checks that the lease is held, without contacting the store, and returns true.
+
+        Args:
+            min_remaining: The validity that the lease must have left, in seconds.
+
+        Raises:
+            LockLost: The lease has ended, or has less time left.
+
+        Examples:
+            >>> with client.lock("report", ttl="5m") as lease:
+            ...     lease.check("5s")  # before a step that takes up to 5 s
+            True
+        """
         self._call_local(_protocol.check(min_remaining=duration("min_remaining", min_remaining)))
+        return True
 
     def extend(self, ttl: Duration) -> None:
-        """Renews the lease now for ``ttl``, and uses that ttl for later renewals. This also works
-        for a non-renewing lease. It never shortens the current deadline.
+        """Renews the lease now, even a non-renewing one. It never shortens the current deadline.
 
-        Raises ``LockLost`` if the lease has ended, ``InvalidInput`` for a ttl out of bounds, or a
-        store error, in which case the lease keeps its deadline.
+        Args:
+            ttl: The new validity in seconds, which later renewals also use. It is counted from now,
+                and is not added to the remaining time.
+
+        Raises:
+            LockLost: The lease has ended.
+            InvalidInput: The ttl is not between 10 ms and 365 days.
+            StoreUnavailable: The store did not respond, so the lease keeps its deadline.
+
+        Examples:
+            >>> with client.lock("report", ttl=30, renew=False) as lease:
+            ...     lease.extend("10m")
+            ...     lease.remaining > 30
+            True
         """
-        self._call(_protocol.extend(ttl=duration("ttl", ttl)))
+        self._call(_protocol.extend(ttl=lease_duration("ttl", ttl)))
 
     async def extend_async(self, ttl: Duration) -> None:
         """Like ``extend``, for asyncio."""
-        await self._call_async(_protocol.extend(ttl=duration("ttl", ttl)))
+        await self._call_async(_protocol.extend(ttl=lease_duration("ttl", ttl)))
 
     def touch(self) -> None:
-        """Restarts the ``max_hold`` timer."""
+        """Restarts the ``max_hold`` timer.
+
+        Examples:
+            >>> with client.lock("import", max_hold="1m") as lease:
+            ...     for page in range(3):
+            ...         lease.touch()  # each page has a minute
+        """
         self._call_local(_protocol.touch())
 
     def cancel_min_hold(self) -> None:
         """Makes the release free the lock immediately despite ``min_hold``, for example so that
-        another host can retry a job that failed."""
+        another host can retry a job that failed.
+
+        Examples:
+            >>> with client.lock("nightly", min_hold="20s") as lease:
+            ...     lease.cancel_min_hold()
+            >>> client.is_locked("nightly")
+            False
+        """
         self._call_local(_protocol.cancel_min_hold())
 
     def release(self) -> ReleaseStatus:
-        """Releases the lease and returns the outcome. It is idempotent, and never affects another
-        holder. It waits for the store at most one second, and then continues in the background."""
+        """Releases the lease. It is idempotent, and never affects another holder.
+
+        It waits for the store at most one second, and then continues in the background.
+
+        Returns:
+            The outcome, which is false if the lease was lost or had been released already.
+
+        Examples:
+            >>> lease = client.lock("report").acquire()
+            >>> print(lease.release(), lease.release())
+            released already_released
+        """
         operation = self._start_release()
         wait(operation)
         return self._status(operation)
@@ -122,9 +179,20 @@ class _LeaseBase:
     def on_lost(self, callback: Callable[[LostReason], object]) -> None:
         """Calls ``callback(reason)`` once if the lease is lost, or soon if it already was.
 
-        The callback runs in the running event loop if there is one, and otherwise in a daemon
-        thread. An ``async def`` requires a loop, and becomes a task.
+        Args:
+            callback: Receives a ``LostReason``. It runs in the running event loop if there is one,
+                and otherwise in a daemon thread. An ``async def`` requires a loop, and becomes a
+                task.
+
+        Raises:
+            TypeError: The callback could not be called in that way.
+
+        Examples:
+            >>> stop = threading.Event()
+            >>> with client.lock("import") as lease:
+            ...     lease.on_lost(lambda reason: stop.set())
         """
+        require_listener("the callback", callback, may_be_async=running_loop() is not None)
         listener = LostCallback(self._native, callback)
         listener.register(current_dispatcher())
         self._listeners.append(listener)
@@ -169,8 +237,7 @@ class _LeaseBase:
         error = self._call_local(_protocol.lost_error())
         if error is None:
             error = LockLost(f"the lease of lock {name!r} was lost")
-        error.name = name
-        return error
+        return _with_name(error, name)
 
     def _describe(self) -> str:
         return repr(self._native.name())
@@ -215,22 +282,43 @@ class _NamedLease(_LeaseBase):
     def fencing_token(self) -> int:
         """A number below 2**53 that is greater than that of every earlier grant of this lock.
 
-        Only ``upgrade`` changes it. The token of a reader, of permits or of a barrier's member
-        must not be used for writes. Raises ``Unsupported`` if the lease is degraded, or if the
-        store has no fencing tokens.
+        Only ``upgrade`` changes it. The token of permits or of a barrier's member must not be used
+        for writes.
+
+        Raises:
+            Unsupported: The lease is a reader's or is degraded, or the store has no fencing tokens.
         """
         return take(self._native.fencing_token, self._native.name())
 
     def release_requests(self) -> ReleaseRequestStream:
-        """Returns the requests from ``client.request_release``, for ``for`` or ``async for``."""
+        """Returns the requests from ``client.request_release``, for ``for`` or ``async for``.
+
+        Examples:
+            >>> with client.lock("report") as lease:
+            ...     requests = lease.release_requests()
+            >>> list(requests)  # the stream ends with the lease
+            []
+        """
         return ReleaseRequestStream(self._subscription(), self.name)
 
     def on_release_requested(self, callback: Callable[[ReleaseRequest], object]) -> None:
         """Calls ``callback(request)`` for each release request until the lease ends.
 
-        The callback runs where that of ``on_lost`` would. If a lease has multiple listeners, each
-        request goes to one of them. Listening adds one read of the store per renewal.
+        If a lease has multiple listeners, each request goes to one of them. Listening adds one read
+        of the store per renewal.
+
+        Args:
+            callback: Receives a ``ReleaseRequest``. It runs where that of ``on_lost`` would.
+
+        Raises:
+            TypeError: The callback could not be called in that way.
+
+        Examples:
+            >>> stop = threading.Event()
+            >>> with client.lock("report") as lease:
+            ...     lease.on_release_requested(lambda request: stop.set())
         """
+        require_listener("the callback", callback, may_be_async=running_loop() is not None)
         listener = ReleaseRequestListener(self._subscription(), self.name, callback)
         listener.register(current_dispatcher())
         self._listeners.append(listener)
@@ -258,6 +346,13 @@ class Lease(_NamedLease):
 
     Garbage collection never releases a lease. If one becomes unreachable, it stays held and
     renewed, and a ``RuntimeWarning`` is issued.
+
+    Examples:
+        >>> with client.lock("invoice:42") as lease:
+        ...     lease.name, lease.is_held()
+        ('invoice:42', True)
+        >>> lease.is_held()
+        False
     """
 
     __slots__ = ("_group",)
@@ -296,8 +391,18 @@ class Lease(_NamedLease):
     def downgrade(self) -> None:
         """Turns a write lease into a read lease, with no other writer in between.
 
-        Raises ``InvalidInput`` for permits, and ``LockLost`` if the lease has ended. After a store
-        error it is a read lease that may exclude other readers until this is called again.
+        Its fencing token becomes its ``epoch``. After a store error it is a read lease that may
+        exclude other readers until this is called again.
+
+        Raises:
+            InvalidInput: The lease holds permits.
+            LockLost: The lease has ended.
+
+        Examples:
+            >>> with client.rwlock("prices").write() as lease:
+            ...     lease.downgrade()
+            ...     print(lease.mode)
+            shared
         """
         self._call(_protocol.downgrade())
 
@@ -308,7 +413,18 @@ class Lease(_NamedLease):
     def upgrade(self) -> None:
         """Turns the only read lease into a write lease, with a new fencing token.
 
-        Raises ``Deadlock`` if there are other readers. After any error it is still a read lease.
+        After any error it is still a read lease.
+
+        Raises:
+            Deadlock: There are other readers.
+            LockLost: The lease has ended.
+            Unsupported: The store cannot upgrade a lease.
+
+        Examples:
+            >>> with client.rwlock("prices").read() as lease:
+            ...     lease.upgrade()
+            ...     print(lease.mode)
+            exclusive
         """
         self._call(_protocol.upgrade())
 
@@ -317,16 +433,23 @@ class Lease(_NamedLease):
         await self._call_async(_protocol.upgrade())
 
     def detach(self) -> str:
-        """Ends this lease without releasing the lock, and returns a ticket for ``client.resume``.
+        """Ends this lease without releasing the lock, so that another process can take it over.
 
-            with client.lock("export:7", ttl="5m") as lease:
-                jobs.put(lease.detach())
+        The lock is no longer renewed. Leaving the ``with`` block afterwards does nothing. If the
+        call is interrupted, the lock is released.
 
-        The lock is no longer renewed, so the ticket must be resumed within the ttl. Leaving the
-        ``with`` block afterwards does nothing. If the call is interrupted, the lock is released.
+        Returns:
+            A ticket for ``client.resume``, which works once, within the ttl.
 
-        Raises ``LockLost`` if the lease has ended, and ``Unsupported`` for a lease that was
-        re-entered or acquired with ``fair=False``.
+        Raises:
+            LockLost: The lease has ended.
+            Unsupported: The lease was re-entered, or acquired with ``fair=False``.
+
+        Examples:
+            >>> with client.lock("export:7", ttl="5m") as lease:
+            ...     ticket = lease.detach()
+            >>> client.is_locked("export:7")
+            True
         """
         ticket = self._call(_protocol.detach())
         self._drop_listeners()

@@ -7,17 +7,15 @@ from leasehold._acquirable import _Acquirable
 from leasehold._entry import Entry
 from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import call, call_async
+from leasehold._predicate import predicate
 from leasehold._source import Source
 from leasehold._target import Target
 from leasehold.lease import Lease, _LeaseBase
-from leasehold.records import ReleaseStatus
+from leasehold.records import LockInfo, ReleaseStatus
 
 
 class Lock(_Acquirable[Lease]):
     """A named lock, from ``client.lock(name)``. Threads and tasks may share and reuse it.
-
-        with client.lock("invoice:42", ttl=30, wait=5) as lease:
-            save(row, token=lease.fencing_token)
 
     Acquiring raises ``LockTimeout`` if the wait expires, ``InvalidInput`` for an invalid name or
     option, or a store error.
@@ -28,6 +26,16 @@ class Lock(_Acquirable[Lease]):
 
     A lock can replace a ``threading.Lock``, also in a ``threading.Condition``, whose notifications
     stay within the process. It can be pickled while it is not held: see ``Client``.
+
+    Examples:
+        >>> lock = client.lock("invoice:42", ttl=30, wait=5)
+        >>> with lock as lease:
+        ...     token = lease.fencing_token
+        >>> async def main():
+        ...     async with lock as lease:
+        ...         return lease.fencing_token > token
+        >>> asyncio.run(main())
+        True
     """
 
     __slots__ = ("_batcher",)
@@ -36,15 +44,27 @@ class Lock(_Acquirable[Lease]):
         _Acquirable.__init__(self, source, target.name, (target,))
         self._batcher = batcher
 
+    @predicate
     def locked(self) -> bool:
-        """Returns whether the lock has a holder in any process. The result may be stale."""
+        """Returns whether the lock has a holder in any process. The result may be stale.
+
+        Like ``asyncio.Semaphore``, a semaphore is locked only if acquiring it would have to wait.
+
+        Examples:
+            >>> with client.lock("report"):
+            ...     client.lock("report").locked()
+            True
+        """
         request = _protocol.inspect(name=self._name)
-        return call(self._source._handle, request, self._name).holder_count > 0
+        return self._is_locked(call(self._source._handle, request, self._name))
 
     async def locked_async(self) -> bool:
         """Like ``locked``, for asyncio."""
         request = _protocol.inspect(name=self._name)
-        return (await call_async(self._source._handle, request, self._name)).holder_count > 0
+        return self._is_locked(await call_async(self._source._handle, request, self._name))
+
+    def _is_locked(self, info: LockInfo) -> bool:
+        return info.holder_count > 0
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         (target,) = self._targets

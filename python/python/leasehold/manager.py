@@ -31,18 +31,28 @@ from leasehold.types import Duration, LockOptions, Name
 class Manager(_ClientBase):
     """Creates locks by name, with the store, type and options that a configuration specifies.
 
-        manager = leasehold.Manager({
-            "stores": {"main": {"url": "redis://localhost"}, "local": {"url": "sqlite:a.db"}},
-            "defaults": {"store": "main", "ttl": "30s"},
-            "prefix": {"report:": {"store": "local", "wait": "5s"}},
-            "name": {"workers": {"kind": "semaphore", "capacity": 10}},
-            "permissions": {"force_release": True},
-        })
-        with manager.lock("report:2031"), manager.semaphore("workers"):
-            ...
+    Threads and tasks may share a manager.
 
-    docs/manager.md lists all keys. An invalid configuration raises ``InvalidInput``. The other
-    arguments are those of ``connect``. Threads and tasks may share a manager.
+    Args:
+        config: The keys of docs/manager.md. A numeric duration is in seconds.
+        deadlock_search_depth: See ``connect``.
+        audit: See ``connect``.
+
+    Raises:
+        InvalidInput: The configuration is invalid.
+
+    Examples:
+        >>> manager = leasehold.Manager(
+        ...     {
+        ...         "stores": {"main": {"url": "memory://"}},
+        ...         "defaults": {"store": "main", "ttl": "30s"},
+        ...         "prefix": {"report:": {"wait": "5s"}},
+        ...         "name": {"workers": {"kind": "semaphore", "capacity": 10}},
+        ...     }
+        ... )
+        >>> with manager.lock("report:2031"), manager.semaphore("workers"):
+        ...     manager.usage("workers").held
+        1
     """
 
     __slots__ = ()
@@ -67,7 +77,19 @@ class Manager(_ClientBase):
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
     ) -> Manager:
-        """Creates a manager from TOML text."""
+        """Creates a manager from TOML text.
+
+        Args:
+            config: The configuration. See docs/manager.md.
+            deadlock_search_depth: See ``connect``.
+            audit: See ``connect``.
+
+        Raises:
+            InvalidInput: The configuration is invalid.
+
+        Examples:
+            >>> manager = leasehold.Manager.from_toml('stores.main.url = "memory://"')
+        """
         manager, config = cls.__new__(cls), require_str("the configuration", config)
         manager._load("toml", config, deadlock_search_depth, audit)
         return manager
@@ -80,7 +102,17 @@ class Manager(_ClientBase):
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
     ) -> Manager:
-        """Creates a manager from a TOML file. Raises ``StoreFailed`` if that cannot be read."""
+        """Creates a manager from a TOML file.
+
+        Args:
+            path: The file. See docs/manager.md.
+            deadlock_search_depth: See ``connect``.
+            audit: See ``connect``.
+
+        Raises:
+            StoreFailed: The file cannot be read.
+            InvalidInput: The configuration is invalid.
+        """
         manager, path = cls.__new__(cls), require_str("the path", os.fspath(path))
         manager._load("file", path, deadlock_search_depth, audit)
         return manager
@@ -98,9 +130,19 @@ class Manager(_ClientBase):
         self._open(ROOT, spec, deadlock_search_depth, audit)
 
     def lock(self, name: Name, **options: Unpack[LockOptions]) -> Lock:
-        """Returns an exclusive lock. The options of ``Client.lock`` override the configuration.
+        """Returns an exclusive lock with the configured store and options.
 
-        Raises ``InvalidInput`` if the configuration has no store for the name, or another type.
+        Args:
+            name: The lock's name.
+            **options: The options of ``Client.lock``, which override the configuration.
+
+        Raises:
+            InvalidInput: The configuration has no store for the name, or another type.
+
+        Examples:
+            >>> with manager.lock("report:2031", wait=5) as lease:
+            ...     manager.holder("report:2031").fencing_token == lease.fencing_token
+            True
         """
         return Lock(*self._resolve(name, "exclusive", options))
 
@@ -140,10 +182,26 @@ class Manager(_ClientBase):
     def revoke(
         self, name: Name, *, reason: str, grace_period: Duration, fencing_token: int | None = None
     ) -> RequestReleaseResult:
-        """Requests a release, and force-releases the leases that remain after ``grace_period``.
+        """Requests a release, and force-releases the leases that remain after the grace period.
 
-        If it is interrupted, it force-releases nothing further. Raises ``Unsupported``, before it
-        asks any holder, unless ``permissions.force_release`` is set.
+        If it is interrupted, it force-releases nothing further.
+
+        Args:
+            name: The lock's name.
+            reason: The text for the holder and the audit log, at most 256 bytes.
+            grace_period: How long the holders have to release, in seconds.
+            fencing_token: Revokes only the lease with this token.
+
+        Returns:
+            The outcome.
+
+        Raises:
+            Unsupported: ``permissions.force_release`` is not set. No holder was asked.
+            RuntimeError: The call would block a running event loop.
+
+        Examples:
+            >>> print(manager.revoke("report:2031", reason="overdue", grace_period=5).status)
+            not_held
         """
         reject_in_loop("revoke()", "await revoke_async()")
         spec = self._release_request(name, reason, grace_period, fencing_token)
@@ -157,7 +215,15 @@ class Manager(_ClientBase):
         return await call_async(self._handle, _protocol.revoke(request=spec), spec["name"])
 
     def health(self) -> builtins.list[StoreHealth]:
-        """Checks all stores concurrently, within 5 s. Failures are returned instead of raised."""
+        """Checks all stores concurrently, within 5 s. Failures are returned instead of raised.
+
+        Returns:
+            One result per store, which is true if the store responded.
+
+        Examples:
+            >>> all(manager.health())
+            True
+        """
         return [*call(self._handle, _protocol.check_health())]
 
     async def health_async(self) -> builtins.list[StoreHealth]:

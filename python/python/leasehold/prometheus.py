@@ -26,6 +26,8 @@ class Collector(registry.Collector):
     """
 
     def __init__(self, *clients: Client | Manager) -> None:
+        if not clients or not all(isinstance(client, Client | Manager) for client in clients):
+            raise TypeError("Collector takes one or more clients or managers, each as an argument")
         self._clients = clients
 
     def collect(self) -> Iterable[Metric]:

@@ -36,7 +36,14 @@ class ServiceInstance:
 
 
 class Service:
-    """The live instances of one service, from ``client.service(name)``."""
+    """The live instances of one service, from ``client.service(name)``.
+
+    Examples:
+        >>> api = client.service("api")
+        >>> with api.registering(id="web-1", metadata={"address": "10.0.0.7:80"}):
+        ...     [instance.metadata["address"] for instance in api.instances()]
+        ['10.0.0.7:80']
+    """
 
     __slots__ = ("_name", "_source")
 
@@ -59,9 +66,20 @@ class Service:
     ) -> Registration:
         """Registers an instance until the returned lease is released or lost.
 
-        ``id`` has no slash, and is random by default. ``ttl`` is how long a crashed instance stays
-        listed, 30 s by default. If another instance has the same id, the call waits for it, and
-        raises ``LockTimeout`` after ``wait``.
+        Args:
+            id: The instance's id, without a slash. The default is random.
+            metadata: What the instance publishes, such as its address.
+            ttl: How long a crashed instance stays listed, in seconds. The default is 30.
+            wait: How long to wait for another instance with the same id to end, in seconds. The
+                default is unlimited.
+
+        Raises:
+            LockTimeout: The id is still in use after ``wait``.
+
+        Examples:
+            >>> registration = client.service("api").register(metadata={"address": "10.0.0.7:80"})
+            >>> print(registration.release())
+            released
         """
         return self.registering(id=id, metadata=metadata, ttl=ttl, wait=wait).acquire()
 
@@ -105,7 +123,12 @@ class Service:
         return _instances(await call_async(self._source._handle, request, self._name))
 
     def watch(self) -> ServiceWatcher:
-        """Returns the instances now and after each change, for ``for`` or ``async for``."""
+        """Returns the instances now and after each change, for ``for`` or ``async for``.
+
+        Examples:
+            >>> next(client.service("api").watch())
+            []
+        """
         return ServiceWatcher(self._source, self._name)
 
     def __repr__(self) -> str:
@@ -123,7 +146,18 @@ class Registration(_NamedLease):
         return self._call_local(_protocol.service_instance_id())
 
     def set_metadata(self, metadata: Mapping[str, str]) -> None:
-        """Replaces all metadata. Raises ``LockLost`` if the registration has ended."""
+        """Replaces all metadata.
+
+        Args:
+            metadata: The new keys and values.
+
+        Raises:
+            LockLost: The registration has ended.
+
+        Examples:
+            >>> with client.service("api").registering() as instance:
+            ...     instance.set_metadata({"state": "draining"})
+        """
         self._call(_protocol.service_set_metadata(metadata=_entries(metadata)))
 
     async def set_metadata_async(self, metadata: Mapping[str, str]) -> None:

@@ -12,6 +12,12 @@ class RwLock:
 
     Neither side starves. A reader that arrives while a writer waits queues behind it, and all
     waiting readers are granted together when a writer releases.
+
+    Examples:
+        >>> prices = client.rwlock("prices")
+        >>> with prices.read():
+        ...     print(prices.write().acquire(blocking=False))
+        None
     """
 
     __slots__ = ("_source", "_target")

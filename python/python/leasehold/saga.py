@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 
 from leasehold import _protocol, records
 from leasehold._claim import Claim, NotGranted, describe
-from leasehold._decorator import is_async, require_function
+from leasehold._functions import is_async, require_function
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import (
     describe_value,

@@ -26,6 +26,12 @@ class TestStore:
     """An empty in-memory store whose clock can be advanced and whose failures can be simulated.
 
     Use it in a ``with`` block, or call ``close()``, to close its clients.
+
+    Examples:
+        >>> with TestStore() as store:
+        ...     lease = store.client().lock("job").acquire()
+        ...     store.lose("job"), lease.is_held()
+        (True, False)
     """
 
     # Keeps pytest from collecting this class.
@@ -58,7 +64,18 @@ class TestStore:
         return client
 
     def advance(self, duration: Duration) -> None:
-        """Skips time. The renewals and expiries in between have happened when it returns."""
+        """Skips time. The renewals and expiries in between have happened when it returns.
+
+        Args:
+            duration: The time to skip, in seconds, up to 365 days.
+
+        Examples:
+            >>> with TestStore() as store:
+            ...     lease = store.client().lock("job", ttl=30, renew=False).acquire()
+            ...     store.advance("1m")
+            ...     print(lease.lost_reason)
+            expired
+        """
         call_local(
             self._handle, _protocol.advance(duration=_options.duration("duration", duration))
         )
@@ -73,7 +90,16 @@ class TestStore:
 
     @contextlib.contextmanager
     def outage(self) -> Iterator[None]:
-        """Simulates an outage for the duration of a ``with`` block."""
+        """Simulates an outage for the duration of a ``with`` block.
+
+        Examples:
+            >>> with TestStore() as store:
+            ...     lease = store.client().lock("job", ttl=30).acquire()
+            ...     with store.outage():
+            ...         store.advance("1m")
+            ...     print(lease.lost_reason)
+            store_unreachable
+        """
         self.set_outage(True)
         try:
             yield

@@ -1,7 +1,7 @@
 """Replace this with your application's work."""
 
-import time
+from datetime import datetime
 
 
-def write_report(scheduled_at: float, fencing_token: int) -> None:
-    print(f"writing the report of {time.ctime(scheduled_at)} with fencing token {fencing_token}")
+def write_report(scheduled_at: datetime, fencing_token: int) -> None:
+    print(f"writing the report of {scheduled_at} with fencing token {fencing_token}")

@@ -25,7 +25,7 @@ async def call_async(*args: object) -> Any:
 
 
 def describe(args: object) -> bytes:
-    return json.dumps([os.getpid(), args]).encode() + b"\n"
+    return json.dumps([os.getpid(), args], default=str).encode() + b"\n"
 
 
 fetch_price = send_report = import_page = rebuild_index = write_report = call
