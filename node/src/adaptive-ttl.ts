@@ -9,7 +9,7 @@ import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type { TtlEstimate } from "./records.js";
 import { type ScopeArguments, runWithLease, splitArguments } from "./scope.js";
-import { encodeDuration, requireOptions, typeError } from "./validate.js";
+import { encodeDuration, rejectSurplus, requireOptions, typeError } from "./validate.js";
 
 /** The options of an adaptive lock, whose ttl and wait are estimated. */
 export type AdaptiveLockOptions = Omit<LockOptions, "ttl" | "wait">;
@@ -20,12 +20,19 @@ const KEYS = LOCK_KEYS.filter((key) => key !== "ttl" && key !== "wait");
  * A history of hold and wait times, from which a ttl and a wait are estimated. Use one for each
  * lock, or for each group of locks with similar work.
  *
- *     const reports = new AdaptiveTtl();
- *     await reports.wrap(client.lock("report")).withLock(async (lease) => { … });
- *     console.log(reports.estimate().summary);
+ * @example
+ * ```js
+ * const reports = new AdaptiveTtl();
+ * await reports.wrap(client.lock("report")).withLock(() => sleep(10));
+ * console.log(reports.estimate().summary);
+ * ```
  */
 export class AdaptiveTtl {
   readonly #handle = open(ROOT, protocol.openAdaptiveTtl());
+
+  constructor() {
+    rejectSurplus("new AdaptiveTtl", arguments, 0);
+  }
 
   /** Returns a lock that uses the current estimate, and records its hold and wait times. */
   wrap(lock: Lock): AdaptiveLock {
@@ -35,12 +42,20 @@ export class AdaptiveTtl {
     return new AdaptiveLock(lock, this.#handle);
   }
 
-  /** Records a hold time that was measured without `wrap`. */
+  /**
+   * Records a hold time that was measured without `wrap`.
+   *
+   * @param duration - How long the lock was held, in milliseconds.
+   */
   recordHold(duration: Duration): void {
     callSync(this.#handle, protocol.recordSample({ hold: encodeDuration("duration", duration) }));
   }
 
-  /** Records a wait time that was measured without `wrap`. */
+  /**
+   * Records a wait time that was measured without `wrap`.
+   *
+   * @param duration - How long the caller waited, in milliseconds.
+   */
   recordWait(duration: Duration): void {
     callSync(this.#handle, protocol.recordSample({ wait: encodeDuration("duration", duration) }));
   }

@@ -51,7 +51,16 @@ const KEYS = [
   "readMostly",
 ];
 
-/** Recommends a store and its settings, without I/O. Throws `InvalidInputError` for a bad value. */
+/**
+ * Recommends a store and its settings, without I/O.
+ *
+ * @param requirements - What the application needs.
+ * @throws `InvalidInputError` if a value is invalid.
+ * @example
+ * ```js
+ * console.log(advise({ concurrency: 5000, consistency: "strong" }).text);
+ * ```
+ */
 export function advise(requirements?: Requirements): Advice {
   const checked = requireOptions(requirements, KEYS);
   const request = protocol.advise({

@@ -14,7 +14,7 @@ import type { LockEvent, LockInfo, MetricFamily, RequestReleaseResult, Stats } f
 import { type RequestReleaseOptions, encodeReleaseRequest } from "./release-request.js";
 import { type RetryPolicy, encodeRetry } from "./retry.js";
 import {
-  encodeDuration,
+  encodeTtl,
   optional,
   requireBoolean,
   requireName,
@@ -124,24 +124,53 @@ export abstract class ClientBase implements AsyncDisposable {
     this.handle = handle;
   }
 
-  /** Returns a snapshot of a lock's holders and waiters. */
+  /**
+   * Returns a snapshot of a lock's holders and waiters.
+   *
+   * @param name - The lock's name.
+   * @throws `StoreUnavailableError` if the store does not respond in time.
+   * @example
+   * ```js
+   * const { holders } = await client.withLock("report", () => client.inspect("report"));
+   * console.log(holders[0].client.host);
+   * ```
+   */
   async inspect(name: string): Promise<LockInfo> {
     return call(this.handle, protocol.inspect({ name: requireName(name) }), name);
   }
 
-  /** Returns whether a lock has a holder. The result may be stale, so use it only for diagnostics. */
+  /**
+   * Returns whether a lock has a holder. The result may be stale, so use it only for diagnostics.
+   *
+   * @param name - The lock's name.
+   * @example
+   * ```js
+   * assert.equal(await client.isLocked("report"), false);
+   * ```
+   */
   async isLocked(name: string): Promise<boolean> {
     return (await this.inspect(name)).holderCount > 0;
   }
 
   /**
-   * Ends a lock's leases without their holders' cooperation. Returns the fencing token of the first,
-   * or null if there was none.
+   * Ends a lock's leases without their holders' cooperation.
    *
    * A holder learns of the loss at its next renewal, and until then only fencing stops its writes.
-   * A manager rejects with `UnsupportedError` unless `permissions.force_release` is set.
+   *
+   * @param name - The lock's name.
+   * @param options - The reason, and which leases to end.
+   * @returns Whether there was such a lease.
+   * @throws `InvalidInputError` for a Redis key that leasehold did not write, unless `foreign` is
+   *   set.
+   * @throws `UnsupportedError` if this is a manager, and `permissions.force_release` is not set.
+   * @example
+   * ```js
+   * const lease = await client.acquire("report");
+   * assert.ok(await client.forceRelease("report", { reason: "its host is gone" }));
+   * assert.equal(await lease.release(), "lost");
+   * ```
    */
-  async forceRelease(name: string, options: ForceReleaseOptions): Promise<number | null> {
+  async forceRelease(name: string, options: ForceReleaseOptions): Promise<boolean> {
     const keys = ["reason", "fencingToken", "foreign"];
     const { reason, fencingToken, foreign = false } = requireOptions(options, keys);
     const request = protocol.forceRelease({
@@ -157,6 +186,15 @@ export abstract class ClientBase implements AsyncDisposable {
    * Asks up to 100 holders of a lock to release it, and waits for them for at most the grace period.
    * Holders receive the request through `lease.onReleaseRequested` or `lease.releaseRequests`, and may
    * ignore it. To get the lock next, start acquiring it before this call.
+   *
+   * @param name - The lock's name.
+   * @param options - The reason and the grace period.
+   * @returns The outcome. Test its `status`.
+   * @example
+   * ```js
+   * const { status } = await client.requestRelease("report", { reason: "deploy", gracePeriod: "5s" });
+   * assert.equal(status, "not_held");
+   * ```
    */
   async requestRelease(
     name: string,
@@ -171,6 +209,16 @@ export abstract class ClientBase implements AsyncDisposable {
    *
    * A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the oldest,
    * and `dropped` of its next event has their number.
+   *
+   * @param options - A signal that ends the stream with its reason.
+   * @example
+   * ```js
+   * const events = client.events();
+   * await client.withLock("report", () => {});
+   * for await (const { kind } of events) {
+   *   if (kind === "released") break;
+   * }
+   * ```
    */
   events(options?: AbortOptions): LockEventStream {
     const [{ signal }, topic] = [requireOptions(options, ABORT_KEYS), protocol.lockEvents()];
@@ -193,18 +241,24 @@ export abstract class ClientBase implements AsyncDisposable {
   }
 
   /**
-   * Closes the client after running work has finished. Returns whether every lease was released within
-   * `timeout`, which is 1 s by default.
+   * Closes the client after running work has finished. See docs/how-to/shut-down.md.
    *
-   * Jobs start no more runs, waiters and new acquires fail with `ShutDownError`, and leaders are told
-   * to stop. Work that holds a lease goes on, and may take further locks. The leases of the
+   * Jobs start no more runs, waiters and new acquires fail with `ShutDownError`, and leaders are
+   * told to stop. Work that holds a lease goes on, and may take further locks. The leases of the
    * `withLock` callbacks that enclose this call are not waited for.
    *
-   * A lease that remains is then reported as lost (`shutdown`) and no longer renewed. Its lock is freed
-   * when its holder releases it, or else when it expires.
+   * A lease that remains is then reported as lost (`shutdown`) and no longer renewed. Its lock is
+   * freed when its holder releases it, or else when it expires.
+   *
+   * @param timeout - How long to wait for running work, in milliseconds. Default 1 s.
+   * @returns Whether every lease was released in time.
+   * @example
+   * ```js
+   * assert.ok(await client.close("20s"));
+   * ```
    */
   async close(timeout: Duration = 1000): Promise<boolean> {
-    const request = protocol.close({ timeout: encodeDuration("timeout", timeout) });
+    const request = protocol.close({ timeout: encodeTtl("timeout", timeout) });
     return call(withEnclosingLeases(this.handle), request);
   }
 

@@ -28,22 +28,30 @@ import { Saga, type SagaOptions, type SagaStep } from "./saga.js";
 import { forbidUsing, runWithLease, splitArguments } from "./scope.js";
 import type { ScopeArguments, TryResult } from "./scope.js";
 import { Semaphore } from "./semaphore.js";
-import { requireOptions, requireString, typeError } from "./validate.js";
+import { rejectSurplus, requireOptions, requireString, typeError } from "./validate.js";
 
 /**
- * Creates a client of the store at `url`, such as `redis://host`, `postgres://user@host/db`,
- * `sqlite:///path`, `memory://name` (shared within the process) or `memory://` (private).
+ * Creates a client of a store. It connects on first use; call `ping()` to check the store.
  *
- * Without arguments it uses `LEASEHOLD_URL`, or else the SQLite file `~/.local/state/leasehold/locks.db`,
- * which only excludes this user's processes on this host. `connect(undefined)` throws `TypeError`, so
- * that an unset variable cannot select that file.
+ * Without arguments it uses `LEASEHOLD_URL`, or else the SQLite file
+ * `~/.local/state/leasehold/locks.db`, which only excludes this user's processes on this host.
  *
- *     await using client = connect("redis://localhost");
- *
- * The client connects on first use; call `ping()` to check the store. Throws `InvalidInputError` for
- * an invalid URL, and `UnsupportedError` for a store that this version lacks.
+ * @param args - The store's URL, and optionally the client's options. A URL is one such as
+ *   `redis://host`, `postgres://user@host/db`, `sqlite:///path`, `memory://name` (shared within the
+ *   process) or `memory://` (private).
+ * @throws `InvalidInputError` if the URL or an option is invalid.
+ * @throws `UnsupportedError` if this version lacks the store.
+ * @throws `TypeError` for `connect(undefined)`, so that an unset variable cannot select the SQLite
+ *   file.
+ * @example
+ * ```js
+ * const locks = connect("memory://");
+ * await locks.ping();
+ * await locks.close();
+ * ```
  */
 export function connect(...args: [] | [url: string, options?: ClientOptions | undefined]): Client {
+  rejectSurplus("connect", args, 2);
   const [url, options] = args.length === 0 ? [defaultUrl()] : args;
   if (typeof url !== "string") {
     throw typeError("the store URL", url, "a string, or no argument for the default store");
@@ -67,7 +75,16 @@ export function defaultUrl(): string {
   return url ?? callSync(ROOT, protocol.defaultUrl({ ignore_environment: true }));
 }
 
-/** A connection to one store, from `connect`. Share it within a thread; each worker needs its own. */
+/**
+ * A connection to one store, from `connect`. Share it within a thread; each worker needs its own.
+ *
+ * @example
+ * ```js
+ * await client.withLock("invoice:42", { ttl: "30s", wait: "5s" }, (lease) => {
+ *   console.log("write the row with token", lease.fencingToken);
+ * });
+ * ```
+ */
 export class Client extends ClientBase {
   /** The store's URL without credentials, or null for a `TestStore`. */
   get url(): string | null {
@@ -75,35 +92,78 @@ export class Client extends ClientBase {
   }
 
   /**
-   * Waits for a lock and acquires it. `name` is any Unicode text of 1 to 1,024 bytes in UTF-8.
+   * Waits for a lock and acquires it.
    *
-   *     await using lease = await client.acquire("invoice:42", { wait: "5s" });
+   * An abandoned promise, as in `Promise.race`, still acquires the lock and holds it until the
+   * process ends, so abort a `signal` instead.
    *
-   * Rejects with `LockTimeoutError` if the wait expires, the reason of `signal` if that aborts,
-   * `InvalidInputError`, or any store error. An abandoned promise, as in `Promise.race`, still acquires
-   * the lock and holds it until the process ends, so abort a `signal` instead.
+   * @param name - Any Unicode text of 1 to 1,024 bytes in UTF-8.
+   * @param options - The ttl, the wait and others. A numeric duration is in milliseconds.
+   * @returns The lease, which the caller must release, for example with `await using`.
+   * @throws `LockTimeoutError` if the wait expires.
+   * @throws `InvalidInputError` if the name or an option is invalid.
+   * @throws `StoreUnavailableError` if the store does not respond in time.
+   * @throws The reason of `options.signal` if that aborts.
+   * @example
+   * ```js
+   * const lease = await client.acquire("invoice:42", { wait: "5s" });
+   * try {
+   *   console.log(lease.fencingToken);
+   * } finally {
+   *   await lease.release();
+   * }
+   * ```
    */
   acquire(name: string, options?: LockOptions): Promise<Lease> {
     return this.lock(name).acquire(options);
   }
 
   /**
-   * Acquires a lock if it is free, and returns null if it is busy. Release the lease in `finally`.
-   * `await using` throws a `TypeError` for this result, because it would run its block for null too.
+   * Acquires a lock if it is free.
+   *
+   * @param name - The lock's name.
+   * @param options - The ttl and others. A numeric duration is in milliseconds.
+   * @returns The lease, or null if the lock is busy. Release it in `finally`. `await using` throws
+   *   a `TypeError` for it, because it would run its block for null too.
+   * @throws The errors of `acquire`, except for a timeout.
+   * @example
+   * ```js
+   * const lease = await client.tryAcquire("cleanup");
+   * if (lease) {
+   *   try {
+   *     console.log("cleaning up");
+   *   } finally {
+   *     await lease.release();
+   *   }
+   * }
+   * ```
    */
   tryAcquire(name: string, options?: TryOptions): Promise<Lease | null> {
     return this.lock(name).tryAcquire(options);
   }
 
-  /**
-   * Acquires a lock, runs `callback`, releases the lock, and returns the callback's result.
-   *
-   *     await client.withLock("invoice:42", { wait: "5s" }, ({ signal }) => fetch(url, { signal }));
-   *
-   * Rejects like `acquire`, or with the callback's error. If the callback succeeds but the lease was
-   * lost, rejects with `LockLostError`. Use `lease.signal` to stop the callback's work on a loss.
-   */
+  /** Acquires a lock, runs `callback`, and releases the lock, with the default options. */
   withLock<T>(name: string, callback: LockCallback<T>): Promise<T>;
+  /**
+   * Acquires a lock, runs `callback`, and releases the lock.
+   *
+   * @param name - The lock's name.
+   * @param options - The ttl, the wait and others. A numeric duration is in milliseconds.
+   * @param callback - Receives the lease. Pass on `lease.signal` to stop its work on a loss.
+   * @returns The callback's result.
+   * @throws The errors of `acquire`, or the callback's error.
+   * @throws `LockLostError` if the callback succeeded but the lease was lost.
+   * @throws `TypeError` if the callback is or returns a generator, or returns an array of promises,
+   *   because that work would run after the release.
+   * @example
+   * ```js
+   * const total = await client.withLock("invoice:42", { wait: "5s" }, async ({ signal }) => {
+   *   await sleep(10, null, { signal });
+   *   return 30;
+   * });
+   * assert.equal(total, 30);
+   * ```
+   */
   withLock<T>(
     name: string,
     options: LockOptions | undefined,
@@ -114,11 +174,24 @@ export class Client extends ClientBase {
   }
 
   /**
-   * Runs `callback` under a lock if the lock is free, and skips it otherwise. Rejects like `withLock`.
-   *
-   *     const { acquired, value } = await client.tryWithLock("cleanup", () => cleanUp());
+   * Runs `callback` under a lock if the lock is free, and skips it otherwise, with the default
+   * options.
    */
   tryWithLock<T>(name: string, callback: LockCallback<T>): Promise<TryResult<T>>;
+  /**
+   * Runs `callback` under a lock if the lock is free, and skips it otherwise.
+   *
+   * @param name - The lock's name.
+   * @param options - The ttl and others. A numeric duration is in milliseconds.
+   * @param callback - Receives the lease.
+   * @returns An object with the callback's result as `value`, or null if the lock is busy.
+   * @throws The errors of `withLock`, except for a timeout.
+   * @example
+   * ```js
+   * const result = await client.tryWithLock("cleanup", () => "done");
+   * console.log(result ? result.value : "skipped");
+   * ```
+   */
   tryWithLock<T>(
     name: string,
     options: TryOptions | undefined,
@@ -132,11 +205,20 @@ export class Client extends ClientBase {
   }
 
   /**
-   * Takes over a lease from the ticket of `lease.detach()`. The new lease has the same fencing token,
-   * mode and ttl, and is renewed automatically. Of several calls with one ticket, at most one succeeds.
+   * Takes over a lease that a process in any language has detached.
    *
-   * Rejects with `LockLostError` if the ticket was used or has expired, `InvalidInputError` if it was
-   * altered, or any store error.
+   * @param ticket - The result of `lease.detach()`. Of several calls with one ticket, at most one
+   *   succeeds.
+   * @param options - A signal that cancels the call.
+   * @returns A lease with the same fencing token, mode and ttl, which is renewed automatically.
+   * @throws `LockLostError` if the ticket was used or has expired.
+   * @throws `InvalidInputError` if the ticket was altered.
+   * @example
+   * ```js
+   * const ticket = await (await client.acquire("export:7")).detach();
+   * const lease = await client.resume(ticket);
+   * await lease.release();
+   * ```
    */
   async resume(ticket: string, options?: AbortOptions): Promise<Lease> {
     const { signal } = requireOptions(options, ABORT_KEYS);
@@ -145,8 +227,22 @@ export class Client extends ClientBase {
     return new Lease(lease.name(), lease);
   }
 
-  /** Resumes a ticket, runs `callback`, and releases the lock. See `resume` and `withLock`. */
+  /** Resumes a ticket, runs `callback`, and releases the lock, with the default options. */
   withResumed<T>(ticket: string, callback: LockCallback<T>): Promise<T>;
+  /**
+   * Resumes a ticket, runs `callback`, and releases the lock.
+   *
+   * @param ticket - The result of `lease.detach()`.
+   * @param options - A signal that cancels the call.
+   * @param callback - Receives the lease.
+   * @returns The callback's result.
+   * @throws The errors of `resume` and `withLock`.
+   * @example
+   * ```js
+   * const ticket = await (await client.acquire("export:7")).detach();
+   * await client.withResumed(ticket, (lease) => console.log(lease.fencingToken));
+   * ```
+   */
   withResumed<T>(
     ticket: string,
     options: AbortOptions | undefined,
@@ -161,33 +257,83 @@ export class Client extends ClientBase {
   }
 
   /**
-   * Acquires up to 1,000 different locks, all or none. Busy locks are awaited in name order, so two of
-   * these calls never deadlock. `wait` limits the whole call, and the other options apply to each lock.
-   * Rejects like `acquire`.
+   * Acquires multiple locks, all or none. Busy locks are awaited in name order, so two of these
+   * calls never deadlock.
+   *
+   * @param locks - Up to 1,000 different names or locks, optionally with their own options.
+   * @param options - `wait` limits the whole call, and the other options apply to each lock.
+   * @returns The leases, which the caller must release.
+   * @throws The errors of `acquire`. No lock is held then.
+   * @example
+   * ```js
+   * const leases = await client.acquireAll(["account:1", "account:2"], { wait: "5s" });
+   * await leases.release();
+   * ```
    */
   acquireAll(locks: Iterable<LockLike>, options?: LockOptions): Promise<MultiLease> {
     return acquireAll(this.handle, locks, options, false) as Promise<MultiLease>;
   }
 
-  /** Acquires multiple locks if all are free, and otherwise returns null. */
+  /**
+   * Acquires multiple locks if all are free.
+   *
+   * @param locks - Up to 1,000 different names or locks.
+   * @param options - The options for each lock.
+   * @returns The leases, or null if a lock is busy.
+   * @throws The errors of `tryAcquire`.
+   * @example
+   * ```js
+   * const leases = await client.tryAcquireAll(["account:1", "account:2"]);
+   * await leases?.release();
+   * ```
+   */
   async tryAcquireAll(locks: Iterable<LockLike>, options?: TryOptions): Promise<MultiLease | null> {
     const leases = await acquireAll(this.handle, locks, options, true);
     return leases && forbidUsing(leases);
   }
 
   /**
-   * Tries multiple locks independently, in one request. Like `Promise.allSettled`, it returns one
-   * result for each: a lease, null if the lock is busy, or an error.
+   * Tries multiple locks independently, in one request.
+   *
+   * @param locks - Up to 1,000 different names or locks.
+   * @param options - The options for each lock.
+   * @returns One result for each lock, as from `Promise.allSettled`. It is fulfilled with a lease,
+   *   or rejected, with `LockTimeoutError` if the lock is busy.
+   * @throws An error that affects all locks, such as `InvalidInputError` for a duplicate name.
+   * @example
+   * ```js
+   * for (const result of await client.tryAcquireEach(["row:1", "row:2"])) {
+   *   if (result.status === "fulfilled") await result.value.release();
+   * }
+   * ```
    */
   tryAcquireEach(
     locks: Iterable<LockLike>,
     options?: TryOptions,
-  ): Promise<PromiseSettledResult<Lease | null>[]> {
+  ): Promise<PromiseSettledResult<Lease>[]> {
     return tryAcquireEach(this.handle, locks, options);
   }
 
-  /** Runs `callback` under multiple locks. See `acquireAll` and `withLock`. */
+  /**
+   * Runs `callback` under multiple locks, which are acquired as by `acquireAll`, with the default
+   * options.
+   */
   withLocks<T>(locks: Iterable<LockLike>, callback: MultiLockCallback<T>): Promise<T>;
+  /**
+   * Runs `callback` under multiple locks, which are acquired as by `acquireAll`.
+   *
+   * @param locks - Up to 1,000 different names or locks.
+   * @param options - `wait` limits the whole call, and the other options apply to each lock.
+   * @param callback - Receives the leases, in the order of `locks`.
+   * @returns The callback's result.
+   * @throws The errors of `withLock`.
+   * @example
+   * ```js
+   * await client.withLocks(["account:1", "account:2"], ([source, target]) => {
+   *   console.log(source.fencingToken, target.fencingToken);
+   * });
+   * ```
+   */
   withLocks<T>(
     locks: Iterable<LockLike>,
     options: LockOptions | undefined,
@@ -201,32 +347,86 @@ export class Client extends ClientBase {
     return runWithLease(await this.acquireAll(locks, options), options, callback);
   }
 
-  /** Returns a handle on an exclusive lock, without contacting the store. */
+  /**
+   * Returns a handle on an exclusive lock. It acquires nothing, and does not contact the store.
+   *
+   * @param name - The lock's name. Options belong to the handle's methods.
+   * @example
+   * ```js
+   * const report = client.lock("report");
+   * await report.withLock({ wait: "5s" }, () => console.log("held"));
+   * ```
+   */
   lock(name: string): Lock {
     return new Lock(this.handle, name);
   }
 
-  /** Returns a handle on a read-write lock. */
+  /**
+   * Returns a handle on a read-write lock.
+   *
+   * @param name - The lock's name.
+   * @example
+   * ```js
+   * await client.rwlock("prices").read().withLock(() => console.log("reading"));
+   * ```
+   */
   rwlock(name: string): RwLock {
     return new RwLock(this.handle, name);
   }
 
-  /** Returns a handle on a semaphore with `capacity` permits. */
+  /**
+   * Returns a handle on a semaphore.
+   *
+   * @param name - The semaphore's name.
+   * @param capacity - The number of permits, on which all users of the name must agree.
+   * @example
+   * ```js
+   * await client.semaphore("exports", 10).permits().withLock(() => console.log("one of ten"));
+   * ```
+   */
   semaphore(name: string, capacity: number): Semaphore {
     return new Semaphore(this.handle, name, capacity);
   }
 
-  /** Returns a handle on a leader election. */
+  /**
+   * Returns a handle on a leader election.
+   *
+   * @param name - The election's name, which is also the name of the leader's lock.
+   * @example
+   * ```js
+   * await client.election("primary").withLeadership(() => console.log("leading"));
+   * ```
+   */
   election(name: string): Election {
     return new Election(this.handle, name);
   }
 
-  /** Returns a handle on a latch that opens after it has been counted down by `count`. */
+  /**
+   * Returns a handle on a latch that opens when its count reaches zero.
+   *
+   * @param name - The latch's name. A latch opens once, so give each run its own.
+   * @param count - The initial count, on which all users of the name must agree.
+   * @param options - How long the open latch is kept.
+   * @throws `InvalidInputError` if an argument is invalid.
+   * @example
+   * ```js
+   * assert.equal(await client.countDownLatch("ready:run-17", 3).countDown(), 2);
+   * ```
+   */
   countDownLatch(name: string, count: number, options?: CountDownLatchOptions): CountDownLatch {
     return new CountDownLatch(this.handle, name, count, options);
   }
 
-  /** Returns a handle on a double barrier for 1 to 100 `parties`. */
+  /**
+   * Returns a handle on a barrier whose members enter together and leave together.
+   *
+   * @param name - The barrier's name.
+   * @param parties - The number of members, from 1 to 100.
+   * @example
+   * ```js
+   * await client.doubleBarrier("step", 1).withBarrier(() => console.log("all have arrived"));
+   * ```
+   */
   doubleBarrier(name: string, parties: number): DoubleBarrier {
     return new DoubleBarrier(this.handle, name, parties);
   }
@@ -256,8 +456,8 @@ export class Client extends ClientBase {
 
   /**
    * Runs `callback`, unless the job is running or has started in the current `period`, which is
-   * counted from the Unix epoch. Use it inside a scheduler that fires on every host, and read
-   * `acquired` to see whether it ran. Rejects like `withLock`. A failed run uses up its period.
+   * counted from the Unix epoch. Use it inside a scheduler that fires on every host, and test the
+   * result, which is null if it did not run. Rejects like `withLock`. A failed run uses up its period.
    */
   runOnce<T>(name: string, period: Duration, callback: JobCallback<T>): Promise<TryResult<T>>;
   runOnce<T>(
@@ -290,12 +490,29 @@ export class Client extends ClientBase {
     return new Saga(this.handle, name, steps, options);
   }
 
-  /** Returns a handle on a service in the registry. */
+  /**
+   * Returns a handle on a service in the registry.
+   *
+   * @param name - The service's name.
+   * @example
+   * ```js
+   * assert.deepEqual(await client.service("api").instances(), []);
+   * ```
+   */
   service(name: string): Service {
     return new Service(this.handle, name);
   }
 
-  /** Creates a batcher, which sends the acquires of concurrent callers as one request. */
+  /**
+   * Creates a batcher, which sends the acquires of concurrent callers as one request.
+   *
+   * @param options - The size of a batch, and its longest delay.
+   * @example
+   * ```js
+   * const batcher = client.batcher({ size: 100, flushInterval: "2ms" });
+   * await Promise.all([1, 2].map((id) => batcher.withLock(`order:${id}`, () => console.log(id))));
+   * ```
+   */
   batcher(options?: BatcherOptions): Batcher {
     return new Batcher(this.handle, options);
   }
@@ -305,17 +522,46 @@ export class Client extends ClientBase {
     return callSync(this.handle, protocol.getDeadlockStats());
   }
 
-  /** Creates a unique owner for the locks of one unit of work. */
+  /**
+   * Creates a unique owner for the locks of one unit of work.
+   *
+   * @example
+   * ```js
+   * const owner = client.newOwner();
+   * await client.withLock("report", { owner }, () =>
+   *   client.withLock("report", { owner }, () => console.log("re-entered")),
+   * );
+   * ```
+   */
   newOwner(): Owner {
     return decodeOwner(callSync(this.handle, protocol.newOwner()));
   }
 
-  /** Checks that the store responds, and otherwise rejects with the store's error. */
+  /**
+   * Checks that the store responds.
+   *
+   * @throws `StoreUnavailableError` if it does not respond in time.
+   * @throws `StoreFailedError` if it rejects the request, for example because of its credentials.
+   * @example
+   * ```js
+   * await client.ping();
+   * ```
+   */
   ping(): Promise<void> {
     return call(this.handle, protocol.ping());
   }
 
-  /** Returns a page of the locks that start with `prefix` and have holders or waiters, by name. */
+  /**
+   * Returns a page of the locks that have holders or waiters, sorted by name.
+   *
+   * @param prefix - The start of their names.
+   * @param options - Where the page starts, and its size, which is 100 by default.
+   * @throws `StoreUnavailableError` if the store does not respond in time.
+   * @example
+   * ```js
+   * for (const { name, waiterCount } of await client.list("invoice:")) console.log(name, waiterCount);
+   * ```
+   */
   async list(prefix = "", options?: ListOptions): Promise<readonly LockInfo[]> {
     return call(this.handle, protocol.listLocks(encodePage(prefix, options)));
   }

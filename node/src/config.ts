@@ -2,7 +2,7 @@
 
 import { InvalidInputError } from "./errors.js";
 import type { Duration, OnUnavailable } from "./options.js";
-import { encodeDuration, encodeTtl, typeError } from "./validate.js";
+import { encodeDuration, encodeTtl, requirePlainObject, typeError } from "./validate.js";
 
 /**
  * The settings for a name, for a prefix, or for the defaults. See `LockOptions` for their meaning. A
@@ -60,16 +60,16 @@ export interface Config {
   };
 }
 
-const DURATION_KEYS = [
-  "ttl",
-  "wait",
-  "max_hold",
-  "min_hold",
-  "initial_delay",
-  "max_delay",
-  "probe_interval",
-  "report_interval",
-];
+const DURATION_ENCODERS = new Map([
+  ["ttl", encodeTtl],
+  ["wait", encodeDuration],
+  ["max_hold", encodeTtl],
+  ["min_hold", encodeTtl],
+  ["initial_delay", encodeDuration],
+  ["max_delay", encodeDuration],
+  ["probe_interval", encodeDuration],
+  ["report_interval", encodeTtl],
+]);
 
 export function encodeConfig(config: Config): string {
   if (typeof config !== "object" || config === null) {
@@ -80,8 +80,13 @@ export function encodeConfig(config: Config): string {
     if (this === config.metrics?.labels) {
       return value;
     }
-    if (DURATION_KEYS.includes(key) && (typeof value === "number" || typeof value === "string")) {
-      return (key === "ttl" ? encodeTtl : encodeDuration)(key, value);
+    const encode = DURATION_ENCODERS.get(key);
+    if (encode !== undefined && (typeof value === "number" || typeof value === "string")) {
+      return encode(key, value);
+    }
+    // JSON would leave out a function, and the entries of a `Map`.
+    if (Object(value) === value && !Array.isArray(value)) {
+      return requirePlainObject(key || "the configuration", value as object);
     }
     // JSON would turn it into null, which selects the default.
     if (typeof value === "number" && !Number.isFinite(value)) {

@@ -44,8 +44,16 @@ export class CountDownLatch {
   }
 
   /**
-   * Counts down by `count`, but not below zero, and returns the remaining count. Rejects with
-   * `InvalidInputError` if `count` is zero, or if the name has a different initial count or type.
+   * Lowers the count, but not below zero.
+   *
+   * @param count - How much to subtract, at least 1.
+   * @returns The remaining count.
+   * @throws `InvalidInputError` if `count` is zero, or if the name has a different initial count or
+   *   type.
+   * @example
+   * ```js
+   * assert.equal(await client.countDownLatch("ready:run-17", 5).countDown(2), 3);
+   * ```
    */
   async countDown(count = 1): Promise<number> {
     const request = protocol.countDown({ count: requireNonNegative("count", count) });
@@ -57,11 +65,22 @@ export class CountDownLatch {
     return call(this.#handle, protocol.latchCount(), this.name);
   }
 
-  /** Waits until the latch is open. Rejects with `LockTimeoutError` if the `wait` expires. */
-  async wait(options?: WaitOptions): Promise<void> {
+  /**
+   * Waits until the latch is open, and returns true.
+   *
+   * @param options - The longest `wait`, in milliseconds, and a signal that cancels it.
+   * @throws `LockTimeoutError` if the wait expires.
+   * @example
+   * ```js
+   * const ready = client.countDownLatch("ready:run-17", 1);
+   * await Promise.all([ready.wait({ wait: "1m" }), ready.countDown()]);
+   * ```
+   */
+  async wait(options?: WaitOptions): Promise<true> {
     const { wait, signal } = requireOptions(options, WAIT_KEYS);
     const request = protocol.awaitLatch({ wait: optional(encodeDuration, "wait", wait) });
     await call(this.#handle, request, this.name, signal);
+    return true;
   }
 
   /** @internal */

@@ -7,7 +7,13 @@ import { type LockOptions, WAIT_KEYS, type WaitOptions, encodeLock } from "./opt
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
 import { type Callback, type ScopeArguments, runWithLease, splitArguments } from "./scope.js";
-import { encodeDuration, optional, requireOptions, requireUint32 } from "./validate.js";
+import {
+  encodeDuration,
+  optional,
+  requireFinished,
+  requireOptions,
+  requireUint32,
+} from "./validate.js";
 
 /** The options for entering a barrier. The `ttl` and `note` are those of the member's lease. */
 export type EnterOptions = Pick<LockOptions, "ttl" | "note" | "wait" | "signal">;
@@ -33,8 +39,17 @@ export class DoubleBarrier {
   }
 
   /**
-   * Enters the barrier, and waits until all parties have. Rejects like `client.acquire`, and with
-   * `InvalidInputError` if the name has a different number of parties or another type.
+   * Enters the barrier, and waits until all parties have.
+   *
+   * @param options - The member's ttl and the longest wait, in milliseconds.
+   * @returns The membership. Call its `leave()` afterwards.
+   * @throws The errors of `client.acquire`, and `InvalidInputError` if the name has a different
+   *   number of parties or another type.
+   * @example
+   * ```js
+   * const member = await client.doubleBarrier("step", 1).enter({ wait: "1m" });
+   * await member.leave({ wait: "1m" });
+   * ```
    */
   async enter(options?: EnterOptions): Promise<BarrierGuard> {
     const { name, parties } = this;
@@ -43,16 +58,27 @@ export class DoubleBarrier {
     return new BarrierGuard(name, await acquire(this.#client, message, name, options?.signal));
   }
 
-  /**
-   * Enters the barrier, runs `callback`, and leaves. `wait` applies separately to entering and to
-   * leaving. If the callback fails, this member leaves without waiting for the others.
-   */
+  /** Enters the barrier, runs `callback`, and leaves, with the default options. */
   withBarrier<T>(callback: BarrierCallback<T>): Promise<T>;
+  /**
+   * Enters the barrier, runs `callback`, and leaves.
+   *
+   * @param options - The `wait` applies separately to entering and to leaving.
+   * @param callback - Receives the membership. If it fails, this member leaves without waiting for
+   *   the others.
+   * @returns The callback's result.
+   * @throws The errors of `enter` and `leave`, or the callback's error.
+   * @example
+   * ```js
+   * const step = client.doubleBarrier("step", 2);
+   * await Promise.all([1, 2].map((id) => step.withBarrier(() => console.log(id, "has entered"))));
+   * ```
+   */
   withBarrier<T>(options: EnterOptions | undefined, callback: BarrierCallback<T>): Promise<T>;
   async withBarrier<T>(...args: ScopeArguments<EnterOptions, BarrierGuard, T>): Promise<T> {
     const [options, callback] = splitArguments(args);
     return runWithLease(await this.enter(options), options, async (guard) => {
-      const result = await callback(guard);
+      const result = requireFinished(await callback(guard));
       await guard.leave({ wait: options?.wait, signal: options?.signal });
       return result;
     });
@@ -70,11 +96,13 @@ export class DoubleBarrier {
  */
 export class BarrierGuard extends Lease {
   /**
-   * Leaves the barrier, and waits until all members have. A crashed member counts as having left when
-   * its lease expires.
+   * Leaves the barrier, and waits until all members have. A crashed member counts as having left
+   * when its lease expires.
    *
-   * Rejects with `LockLostError` if the lease was lost, and with `LockTimeoutError` if the `wait`
-   * expires. This member has then left anyway, and can call `leave` again to continue waiting.
+   * @param options - The longest `wait`, in milliseconds, and a signal that cancels it.
+   * @throws `LockLostError` if the lease was lost.
+   * @throws `LockTimeoutError` if the wait expires. This member has then left anyway, and can call
+   *   `leave` again to continue waiting.
    */
   async leave(options?: WaitOptions): Promise<void> {
     const { wait, signal } = requireOptions(options, WAIT_KEYS);

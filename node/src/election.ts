@@ -31,7 +31,18 @@ export type LeaderCallback<T> = Callback<Leadership, T>;
 /** The stream of an election's leaders, from `election.observe()`. Null means that there is none. */
 export type LeaderObserver = EventStream<Leader | null>;
 
-/** An election with at most one leader at a time, from `client.election(name)`. */
+/**
+ * An election with at most one leader at a time, from `client.election(name)`.
+ *
+ * @example
+ * ```js
+ * const election = client.election("primary");
+ * await election.withLeadership({ value: "10.0.0.7:5432" }, async () => {
+ *   const leader = await election.leader();
+ *   assert.equal(new TextDecoder().decode(leader.value), "10.0.0.7:5432");
+ * });
+ * ```
+ */
 export class Election {
   /** The election's name, which is also the name of the leader's lock. */
   readonly name: string;
@@ -43,19 +54,52 @@ export class Election {
     this.name = name;
   }
 
-  /** Waits to become the leader, and publishes `value`. Rejects like `client.acquire`. */
+  /**
+   * Waits to become the leader.
+   *
+   * @param options - The `value` to publish, and the options of a lock.
+   * @returns The leadership, which the caller must resign.
+   * @throws The errors of `client.acquire`.
+   * @example
+   * ```js
+   * const leadership = await client.election("primary").campaign({ value: "web-1", ttl: "10s" });
+   * await leadership.resign();
+   * ```
+   */
   campaign(options?: CampaignOptions): Promise<Leadership> {
     return this.#campaign(options, false) as Promise<Leadership>;
   }
 
-  /** Becomes the leader if there is none, and otherwise returns null. */
+  /**
+   * Becomes the leader if there is none.
+   *
+   * @param options - The `value` to publish, and the options of a lock.
+   * @returns The leadership, or null if there is a leader.
+   * @example
+   * ```js
+   * const leadership = await client.election("primary").tryCampaign();
+   * await leadership?.resign();
+   * ```
+   */
   async tryCampaign(options?: TryCampaignOptions): Promise<Leadership | null> {
     const leadership = await this.#campaign(options, true);
     return leadership && forbidUsing(leadership);
   }
 
-  /** Campaigns, runs `callback` as the leader, and resigns. See `client.withLock`. */
+  /** Campaigns, runs `callback` as the leader, and resigns, with the default options. */
   withLeadership<T>(callback: LeaderCallback<T>): Promise<T>;
+  /**
+   * Campaigns, runs `callback` as the leader, and resigns.
+   *
+   * @param options - The `value` to publish, and the options of a lock.
+   * @param callback - Receives the leadership, whose `signal` aborts if it is lost.
+   * @returns The callback's result.
+   * @throws The errors of `client.withLock`.
+   * @example
+   * ```js
+   * await client.election("primary").withLeadership(({ signal }) => sleep(10, null, { signal }));
+   * ```
+   */
   withLeadership<T>(options: CampaignOptions | undefined, callback: LeaderCallback<T>): Promise<T>;
   async withLeadership<T>(...args: ScopeArguments<CampaignOptions, Leadership, T>): Promise<T> {
     const [options, callback] = splitArguments(args);
@@ -75,6 +119,14 @@ export class Election {
    *
    * A resignation is reported immediately. A crash or force release is reported when the lease would
    * have expired, or when there is a new leader. An outage of more than 15 s rejects.
+   *
+   * @param options - A signal that ends the stream with its reason.
+   * @example
+   * ```js
+   * for await (const leader of client.election("primary").observe()) {
+   *   if (leader === null) break;
+   * }
+   * ```
    */
   observe(options?: AbortOptions): LeaderObserver {
     const { signal } = requireOptions(options, ABORT_KEYS);
@@ -112,8 +164,15 @@ export class Leadership extends Lease {
   }
 
   /**
-   * Publishes a new value. Rejects with `LockLostError` if the leadership has ended. After a store
-   * error the leadership continues, with either the old or the new value.
+   * Publishes a new value. After a store error the leadership continues, with either the old or the
+   * new value.
+   *
+   * @param value - At most 60 KiB. A string is encoded as UTF-8.
+   * @throws `LockLostError` if the leadership has ended.
+   * @example
+   * ```js
+   * await client.election("primary").withLeadership((leadership) => leadership.proclaim("ready"));
+   * ```
    */
   async proclaim(value: LeaderValue): Promise<void> {
     const request = protocol.proclaim({ value: encodeBytes("value", value) });

@@ -11,13 +11,13 @@ export class LockError extends Error {
   readonly retryable: boolean = false;
   /** Why the lease was lost, if the error reports a loss. */
   readonly reason: LostReason | undefined;
-  /** The lock's name, if the error concerns a lock. */
+  /** The lock's name, if the error concerns a lock. A URL that may have credentials is left out. */
   readonly lock: string | undefined;
 
   constructor(message: string, options: LockErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.reason = options.reason;
-    this.lock = options.lock;
+    this.lock = printableName(options.lock);
   }
 }
 
@@ -143,9 +143,7 @@ export function fromFailure(failure: Failure, lock?: string): LockError {
     undefined,
   );
   const errorClass = BY_CODE[code] ?? InternalError;
-  // Node prints an error's properties, and the rejected name may be a URL with a password.
-  const name = code === "INVALID_INPUT" && lock?.includes("://") ? undefined : lock;
-  return new errorClass(message, { cause, reason: reason ?? undefined, lock: name, cycle });
+  return new errorClass(message, { cause, reason: reason ?? undefined, lock, cycle });
 }
 
 /** Decodes an error that the native module threw. Other errors are returned unchanged. */
@@ -156,5 +154,10 @@ export function fromNativeError(error: unknown, lock?: string): unknown {
 
 /** Sets the lock's name on an error that was part of a response. */
 export function withLockName(error: LockError, lock: string): LockError {
-  return Object.assign(error, { lock });
+  return Object.assign(error, { lock: printableName(lock) });
+}
+
+/** Node prints an error's properties, and a URL that was passed as a name may have credentials. */
+function printableName(lock: string | undefined): string | undefined {
+  return lock === undefined || /:\/\/.*[:@=]/s.test(lock) ? undefined : lock;
 }

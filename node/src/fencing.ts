@@ -7,12 +7,13 @@
  */
 
 import { LockLostError } from "./errors.js";
-import type { Lease } from "./lease.js";
+import { Lease } from "./lease.js";
 import { ROOT, callSync, open } from "./messages.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
-import type { FencingHeader } from "./records.js";
+import type { EtcdCondition, FencingHeader } from "./records.js";
 import {
+  rejectSurplus,
   requireName,
   requirePositive,
   requireString,
@@ -20,7 +21,7 @@ import {
   typeError,
 } from "./validate.js";
 
-export type { FencingHeader };
+export type { EtcdCondition, FencingHeader };
 
 const constants = callSync(ROOT, protocol.getFencingConstants());
 
@@ -57,15 +58,18 @@ export type ExecuteFn<T> = (sql: string, values: [string, number]) => T;
 /**
  * An SQL table with the highest fencing token of each resource.
  *
- *     const tokens = new fencing.FencingTable("fencing_tokens", "postgresql");
- *     await db.query(tokens.createSql); // once, in a migration
- *     await db.query("BEGIN");
- *     await tokens.validate((sql, values) => db.query(sql, values), "account:42", lease.fencingToken);
- *     await db.query("UPDATE account SET …");
- *     await db.query("COMMIT"); // or ROLLBACK after an error
+ * Call `validate` first, in the same transaction as the writes. Its row lock then blocks newer
+ * holders until the commit. This works at any isolation level.
  *
- * Call `validate` first, in the same transaction as the writes. Its row lock then blocks newer holders
- * until the commit. This works at any isolation level.
+ * @example
+ * ```ts
+ * const tokens = new fencing.FencingTable("fencing_tokens", "postgresql");
+ * await db.query(tokens.createSql); // once, in a migration
+ * await db.query("BEGIN");
+ * await tokens.validate((sql, values) => db.query(sql, values), "account:42", lease.fencingToken);
+ * await db.query("UPDATE account SET balance = balance - 30 WHERE id = 42");
+ * await db.query("COMMIT"); // or ROLLBACK after an error
+ * ```
  */
 export class FencingTable {
   /** Creates the table if it does not exist. On MySQL this commits the open transaction. */
@@ -78,7 +82,15 @@ export class FencingTable {
   /** Deletes the token of a resource, which is its only parameter. */
   readonly removeSql: string;
 
-  /** The default `paramStyle` is `dollar` for PostgreSQL, and otherwise `qmark`. */
+  /**
+   * Creates the statements for a table.
+   *
+   * @param name - The table's name, optionally as `schema.table`.
+   * @param dialect - The database's SQL dialect.
+   * @param paramStyle - The driver's placeholders. Default: `dollar` for PostgreSQL, and otherwise
+   *   `qmark`.
+   * @throws `InvalidInputError` if the name is not an SQL identifier.
+   */
   constructor(name: string, dialect: Dialect, paramStyle?: ParamStyle) {
     const style = paramStyle ?? (dialect === "postgresql" ? "dollar" : "qmark");
     const request = protocol.fencingTableSql({
@@ -91,9 +103,14 @@ export class FencingTable {
   }
 
   /**
-   * Records the token for `resource`. Rejects with `LockLostError` (`superseded`) if the table has a
-   * higher one, and with `TypeError` if `execute` does not return its statement's row count. Await it
-   * before any write, and roll back after any error.
+   * Records a token, unless the resource has seen a higher one. Await it before any write, and roll
+   * back after any error.
+   *
+   * @param execute - Runs a statement in the caller's transaction, and returns its row count.
+   * @param resource - The name of what is written, usually the lock's name.
+   * @param fencingToken - The lease's token.
+   * @throws `LockLostError` (`superseded`) if the token is stale.
+   * @throws `TypeError` if `execute` does not return its statement's row count.
    */
   async validate(
     execute: ExecuteFn<ExecuteResult | PromiseLike<ExecuteResult>>,
@@ -158,13 +175,13 @@ function throwIfStale(count: number, resource: string, fencingToken: number): vo
 /**
  * SQL fragments for a row that stores its own fencing token. `placeholder` stands for the token.
  *
- *     const token = new fencing.FencingColumn("fencing_token", "postgresql", "$3");
- *     await db.query(
- *       `UPDATE account SET balance = $1, ${token.setSql} WHERE id = $2 AND ${token.whereSql}`,
- *       [balance, id, lease.fencingToken],
- *     );
- *
  * With `?`, pass the token twice. If no row changes, the token is stale or the row does not exist.
+ *
+ * @example
+ * ```js
+ * const token = new fencing.FencingColumn("fencing_token", "postgresql", "$3");
+ * const sql = `UPDATE account SET balance = $1, ${token.setSql} WHERE id = $2 AND ${token.whereSql}`;
+ * ```
  */
 export class FencingColumn {
   /**
@@ -193,13 +210,22 @@ export class FencingColumn {
 }
 
 /**
- * Wraps a Redis command so that it runs only if the token is not stale. Pass the result to ioredis's
- * `call(...args)` or node-redis's `sendCommand(args)`, and test errors with `isStaleTokenError`.
+ * Wraps a Redis command so that it runs only if the token is not stale. Do not use ioredis's
+ * `keyPrefix`, which misses the wrapped command.
  *
- *     redisCommand("{stock}:token", ["{stock}:left"], lease.fencingToken, "DECRBY", "{stock}:left", 3)
- *
- * `tokenKey` stores the highest token, and must never be deleted. `keys` are the command's keys. On a
- * cluster, all must be in one slot. Do not use ioredis's `keyPrefix`, which misses the wrapped command.
+ * @param tokenKey - Stores the highest token, and must never be deleted.
+ * @param keys - The command's keys. On a cluster, all keys must be in one slot.
+ * @param fencingToken - The lease's token.
+ * @param command - The command and its arguments.
+ * @returns The arguments for ioredis's `call(...args)` or node-redis's `sendCommand(args)`. Test
+ *   their errors with `isStaleTokenError`.
+ * @example
+ * ```js
+ * const key = "{stock}:left";
+ * await client.withLock("stock", ({ fencingToken }) => {
+ *   const args = fencing.redisCommand("{stock}:token", [key], fencingToken, "DECRBY", key, 3);
+ * });
+ * ```
  */
 export function redisCommand<Command extends readonly (string | number | Uint8Array)[]>(
   tokenKey: string,
@@ -218,6 +244,27 @@ export function isStaleTokenError(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith(constants.redisStaleError);
 }
 
+/**
+ * Returns the comparison that makes an etcd transaction conditional on a lock in its cluster.
+ *
+ * @param lease - A lease from an `etcd://` client.
+ * @returns A key and the create revision that it has for as long as etcd has the lease.
+ * @throws `LockLostError` if the lease has ended.
+ * @throws `UnsupportedError` if the lock is in another store.
+ * @example
+ * ```ts
+ * const { key, createRevision } = fencing.etcdCondition(lease);
+ * const write = etcd.put("balance").value("70"); // with the package etcd3
+ * const { succeeded } = await etcd.if(key, "Create", "==", createRevision).then(write).commit();
+ * ```
+ */
+export function etcdCondition(lease: Lease): EtcdCondition {
+  if (!(lease instanceof Lease)) {
+    throw typeError("lease", lease, "the lease of one lock");
+  }
+  return callSync(lease.native.handle(), protocol.getEtcdCondition(), lease.name);
+}
+
 /** Returns the value of `HTTP_HEADER` for a lease, such as `1795487746175228; lock=invoice:42`. */
 export function formatHeader(lease: Pick<Lease, "name" | "fencingToken">): string {
   const fields = { lock: requireName(lease.name), fencing_token: requireToken(lease.fencingToken) };
@@ -225,8 +272,16 @@ export function formatHeader(lease: Pick<Lease, "name" | "fencingToken">): strin
 }
 
 /**
- * Parses the value of `HTTP_HEADER`, or throws `InvalidInputError`. The server must check that the
- * named lock is the one that protects the resource.
+ * Parses the value of `HTTP_HEADER`. The server must check that the named lock is the one that
+ * protects the resource.
+ *
+ * @param value - The header's value, from `formatHeader`.
+ * @throws `InvalidInputError` if the value is malformed.
+ * @example
+ * ```js
+ * const header = await client.withLock("invoice:42", (lease) => fencing.formatHeader(lease));
+ * assert.equal(fencing.parseHeader(header).lock, "invoice:42");
+ * ```
  */
 export function parseHeader(value: string): FencingHeader {
   return callSync(ROOT, protocol.parseHeader({ value: requireString(HTTP_HEADER, value) }));
@@ -239,7 +294,23 @@ export function parseHeader(value: string): FencingHeader {
 export class FencingValidator {
   readonly #handle = open(ROOT, protocol.openValidator());
 
-  /** Records the token, or throws `LockLostError` (`superseded`) if `resource` has a higher one. */
+  constructor() {
+    rejectSurplus("new FencingValidator", arguments, 0);
+  }
+
+  /**
+   * Records a token, unless the resource has seen a higher one.
+   *
+   * @param resource - The name of what is written.
+   * @param fencingToken - The lease's token.
+   * @throws `LockLostError` (`superseded`) if the token is stale.
+   * @example
+   * ```js
+   * const validator = new fencing.FencingValidator();
+   * validator.validate("account:42", 7);
+   * assert.throws(() => validator.validate("account:42", 6), { reason: "superseded" });
+   * ```
+   */
   validate(resource: string, fencingToken: number): void {
     const request = protocol.validateToken({
       resource: requireString("resource", resource),

@@ -13,6 +13,8 @@
  * @module leasehold
  */
 
+import "./checked-methods.js";
+
 export { AdaptiveTtl } from "./adaptive-ttl.js";
 export type { AdaptiveLock, AdaptiveLockOptions } from "./adaptive-ttl.js";
 export { type Requirements, advise } from "./advisor.js";

@@ -137,10 +137,10 @@ export async function runOnce<T>(
   const job = openJob(client, name, { ...checked, every: period });
   const native = await tryAcquire(job, protocol.jobTryTick(), name, checked.signal);
   if (native === null) {
-    return { acquired: false };
+    return null;
   }
   const value = await runTick(new Lease(name, native), native.handle(), checked.signal, callback);
-  return { acquired: true, value };
+  return { value };
 }
 
 function openJob(client: Handle, name: string, options: JobOptions): Handle {

@@ -8,7 +8,7 @@ import type { Duration } from "./options.js";
 import { bindContext, emitWarning } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type { LostReason, ReleaseStatus } from "./records.js";
-import { encodeDuration, encodeTtl, requireCallback } from "./validate.js";
+import { encodeTtl, requireCallback } from "./validate.js";
 
 const unreachable = new FinalizationRegistry<LeaseHandle>((lease) => {
   if (lease.anyHeld()) {
@@ -31,6 +31,8 @@ export abstract class LeaseBase implements AsyncDisposable {
   #controller: AbortController | undefined;
   #listenerId: number | undefined;
   #ended = false;
+  /** Whether `check` has thrown the loss, which disposal then need not report again. */
+  #lossWasThrown = false;
 
   /** @internal */
   constructor(name: string, native: LeaseHandle, parent?: LeaseBase) {
@@ -80,6 +82,12 @@ export abstract class LeaseBase implements AsyncDisposable {
   /**
    * Calls `callback` once if the lease is lost. If it is lost already, the call happens in a
    * microtask. The callback does not keep the process alive.
+   *
+   * @param callback - Receives the reason for the loss.
+   * @example
+   * ```js
+   * await client.withLock("import", (lease) => lease.onLost((reason) => console.log(reason)));
+   * ```
    */
   onLost(callback: (reason: LostReason) => void): void {
     requireCallback(callback);
@@ -92,35 +100,82 @@ export abstract class LeaseBase implements AsyncDisposable {
     }
   }
 
-  /** Throws `LockLostError` unless the lease is held and has at least `minRemaining` left. */
-  check(minRemaining: Duration = 0): void {
-    const min_remaining = encodeDuration("minRemaining", minRemaining);
-    callSync(this.native.handle(), protocol.check({ min_remaining }), this.name);
+  /**
+   * Checks that the lease is held, without contacting the store, and returns true.
+   *
+   * @param minRemaining - The validity that the lease must have left, in milliseconds.
+   * @throws `LockLostError` if the lease has ended, or has less time left.
+   * @example
+   * ```js
+   * await client.withLock("report", { ttl: "5m" }, (lease) => {
+   *   lease.check("5s"); // before a step that takes up to 5 s
+   * });
+   * ```
+   */
+  check(minRemaining: Duration = 0): true {
+    const min_remaining = encodeTtl("minRemaining", minRemaining);
+    try {
+      callSync(this.native.handle(), protocol.check({ min_remaining }), this.name);
+      return true;
+    } catch (error) {
+      this.#lossWasThrown = this.lostReason !== undefined;
+      throw error;
+    }
   }
 
   /**
-   * Renews the lease now for `ttl`, which later renewals also use. This works for a non-renewing
-   * lease too, and never shortens the current deadline.
+   * Renews the lease now, even a non-renewing one. It never shortens the current deadline.
    *
-   * Rejects with `LockLostError` if the lease has ended. After a store error the deadline is unchanged.
+   * @param ttl - The new validity in milliseconds, which later renewals also use. It is counted
+   *   from now, and is not added to the remaining time.
+   * @throws `LockLostError` if the lease has ended.
+   * @throws `StoreUnavailableError` if the store does not respond. The deadline is then unchanged.
+   * @example
+   * ```js
+   * await client.withLock("report", { renew: false }, (lease) => lease.extend("10m"));
+   * ```
    */
   async extend(ttl: Duration): Promise<void> {
     await call(this.native.handle(), protocol.extend({ ttl: encodeTtl("ttl", ttl) }), this.name);
   }
 
-  /** Restarts the `maxHold` timer. */
+  /**
+   * Restarts the `maxHold` timer.
+   *
+   * @example
+   * ```js
+   * await client.withLock("import", { maxHold: "1m" }, (lease) => {
+   *   for (const page of [1, 2, 3]) lease.touch(); // each page has a minute
+   * });
+   * ```
+   */
   touch(): void {
     callSync(this.native.handle(), protocol.touch(), this.name);
   }
 
-  /** Makes the release free the lock immediately despite `minHold`, for example after a failure. */
+  /**
+   * Makes the release free the lock immediately despite `minHold`, for example after a failure.
+   *
+   * @example
+   * ```js
+   * await client.withLock("nightly", { minHold: "20s" }, (lease) => lease.cancelMinHold());
+   * assert.equal(await client.isLocked("nightly"), false);
+   * ```
+   */
   cancelMinHold(): void {
     callSync(this.native.handle(), protocol.cancelMinHold(), this.name);
   }
 
   /**
-   * Releases the lease. Repeating the call is safe, and never affects a later holder. If the store
-   * does not respond within a second, it returns `"pending"` and continues in the background.
+   * Releases the lease. Repeating the call is safe, and never affects a later holder.
+   *
+   * @returns The outcome, which is `"lost"` if the lease had been lost. If the store does not
+   *   respond within a second, it is `"pending"`, and the release continues in the background.
+   * @example
+   * ```js
+   * const lease = await client.acquire("report");
+   * assert.equal(await lease.release(), "released");
+   * ```
    */
   async release(): Promise<ReleaseStatus> {
     const operation = this.startRelease();
@@ -132,11 +187,17 @@ export abstract class LeaseBase implements AsyncDisposable {
   }
 
   /**
-   * Releases the lease at the end of an `await using` block. It does not throw for a lost lease,
-   * because that would mask the block's own error. Use `signal` or `check()` to detect a loss.
+   * Releases the lease at the end of an `await using` block.
+   *
+   * @throws `LockLostError` if the lease was lost, unless `check()` or `release()` has reported that.
+   * If the block also throws, JavaScript combines both in a `SuppressedError`, whose `suppressed` is
+   * the block's error. `withLock` rejects with the block's error alone.
    */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(() => undefined);
+    const isReported = this.#ended || this.#lossWasThrown;
+    if ((await this.release()) === "lost" && !isReported) {
+      throw this.lostError();
+    }
   }
 
   /** @internal */

@@ -18,16 +18,25 @@ import { requireCallback, requireOptions } from "./validate.js";
  *
  * `await using lease = …` releases it at the end of the block. Garbage collection never releases a
  * lease: an unreachable one stays held and renewed, and causes a process warning.
+ *
+ * @example
+ * ```js
+ * await client.withLock("invoice:42", async (lease) => {
+ *   console.log(lease.name, lease.fencingToken, lease.isHeld);
+ *   await sleep(10, null, { signal: lease.signal }); // aborts if the lease is lost
+ * });
+ * ```
  */
 export class Lease extends LeaseBase {
   #releaseRequests: Subscription | undefined;
 
   /**
-   * A number that is greater than the token of every earlier grant of this lock, and at most
-   * 2^53 - 1. Send it with each write, so that the resource can reject a stale holder. Do not write
-   * with the token of a read lease or of permits. `upgrade()` changes it.
+   * A number that is greater than the token of every earlier grant of this lock, and at most 2^53 -
+   * 1. Send it with each write, so that the resource can reject a stale holder. Do not write with
+   * the token of permits. `upgrade()` changes it.
    *
-   * Throws `UnsupportedError` if the lease is `degraded`, or is from Redis with `lua=no`.
+   * @throws `UnsupportedError` if the lease is a reader's, is `degraded`, or is from Redis with
+   *   `lua=no`.
    */
   get fencingToken(): number {
     try {
@@ -64,6 +73,8 @@ export class Lease extends LeaseBase {
   /**
    * Returns the requests that `client.requestRelease` sends to this lease, until the lease ends. The
    * holder decides whether to comply. If a lease has several listeners, each request goes to one.
+   *
+   * @param options - A signal that ends the stream with its reason.
    */
   releaseRequests(options?: AbortOptions): ReleaseRequestStream {
     const { signal } = requireOptions(options, ABORT_KEYS);
@@ -73,6 +84,16 @@ export class Lease extends LeaseBase {
   /**
    * Calls `callback` with each release request until the lease ends. Listening adds one read of the
    * store per renewal, and does not keep the process alive.
+   *
+   * @param callback - Receives the request, with its reason and grace period.
+   * @example
+   * ```js
+   * const stop = new AbortController();
+   * await client.withLock("report", async (lease) => {
+   *   lease.onReleaseRequested(() => stop.abort());
+   *   await sleep(10, null, { signal: stop.signal });
+   * });
+   * ```
    */
   onReleaseRequested(callback: (request: ReleaseRequest) => void): void {
     const listener = bindContext(requireCallback(callback));
@@ -84,34 +105,52 @@ export class Lease extends LeaseBase {
   }
 
   /**
-   * Turns a write lease into a read lease, with no other writer in between. It keeps its token.
+   * Turns a write lease into a read lease, with no other writer in between. Its fencing token
+   * becomes its `epoch`.
    *
-   * Rejects with `InvalidInputError` for permits, and `LockLostError` if the lease has ended. After a
-   * store error it is a read lease that may block other readers until it is released or downgraded again.
+   * After a store error it is a read lease that may block other readers until it is released or
+   * downgraded again.
+   *
+   * @throws `InvalidInputError` if the lease holds permits.
+   * @throws `LockLostError` if the lease has ended.
+   * @example
+   * ```js
+   * await client.rwlock("prices").write().withLock((lease) => lease.downgrade());
+   * ```
    */
   async downgrade(): Promise<void> {
     await call(this.native.handle(), protocol.downgrade(), this.name);
   }
 
   /**
-   * Turns the only read lease into a write lease, with a new fencing token.
+   * Turns the only read lease into a write lease, with a new fencing token. After an error it
+   * remains a read lease.
    *
-   * Rejects with `DeadlockError` if there are other readers. After an error it remains a read lease.
+   * @throws `DeadlockError` if there are other readers.
+   * @throws `LockLostError` if the lease has ended.
+   * @throws `UnsupportedError` if the store cannot upgrade a lease.
+   * @example
+   * ```js
+   * await client.rwlock("prices").read().withLock((lease) => lease.upgrade());
+   * ```
    */
   async upgrade(): Promise<void> {
     await call(this.native.handle(), protocol.upgrade(), this.name);
   }
 
   /**
-   * Ends this lease without releasing the lock, and returns a single-use ticket for `client.resume`
-   * in any process or language. The lock stays held for one ttl, without renewals.
+   * Ends this lease without releasing the lock, which stays held for one ttl, without renewals.
+   * After a store error the lock is released.
    *
-   *     const lease = await client.acquire("export:7", { ttl: "10m" });
-   *     await queue.add({ ticket: await lease.detach() });
-   *
-   * Rejects with `LockLostError` if the lease has ended. Rejects with `UnsupportedError`, and stays
-   * held, if the lease is re-entered, is not `fair`, has a pending `minHold`, or is in a store that
-   * cannot transfer leases. After a store error the lock is released.
+   * @returns A single-use ticket for `client.resume`, in any process or language.
+   * @throws `LockLostError` if the lease has ended.
+   * @throws `UnsupportedError` if the lease is re-entered, is not `fair`, has a pending `minHold`,
+   *   or is in a store that cannot transfer leases. It then stays held.
+   * @example
+   * ```js
+   * const lease = await client.acquire("export:7", { ttl: "10m" });
+   * const message = { ticket: await lease.detach() };
+   * ```
    */
   async detach(): Promise<string> {
     try {

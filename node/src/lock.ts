@@ -20,6 +20,14 @@ export type LockCallback<T> = Callback<Lease, T>;
 /**
  * An exclusive lock, one side of a read-write lock, or permits of a semaphore. It holds no state,
  * so it can be acquired repeatedly and concurrently.
+ *
+ * @example
+ * ```js
+ * const report = client.lock("report");
+ * await report.withLock({ ttl: "30s" }, async () => {
+ *   assert.equal(await report.tryAcquire(), null);
+ * });
+ * ```
  */
 export class Lock {
   /** The lock's name. */
@@ -35,21 +43,40 @@ export class Lock {
     this.#mode = mode;
   }
 
-  /** Waits for the lock and acquires it. See `client.acquire`. */
+  /**
+   * Waits for the lock and acquires it.
+   *
+   * @param options - The ttl, the wait and others. A numeric duration is in milliseconds.
+   * @returns The lease, which the caller must release.
+   * @throws The errors of `client.acquire`.
+   */
   async acquire(options?: LockOptions): Promise<Lease> {
     const operation = this.#start(options, false);
     await awaitDone(operation, options?.signal && [options.signal]);
     return this.#take(operation, options)!;
   }
 
-  /** Acquires the lock if it is free, and otherwise returns null. See `client.tryAcquire`. */
+  /**
+   * Acquires the lock if it is free. See `client.tryAcquire`.
+   *
+   * @param options - The ttl and others. A numeric duration is in milliseconds.
+   * @returns The lease, or null if the lock is busy.
+   */
   async tryAcquire(options?: TryOptions): Promise<Lease | null> {
     const lease = await this.#tryAcquire(options);
     return lease && forbidUsing(lease);
   }
 
-  /** Runs `callback` under the lock. See `client.withLock`. */
+  /** Runs `callback` under the lock, with the default options. */
   withLock<T>(callback: LockCallback<T>): Promise<T>;
+  /**
+   * Runs `callback` under the lock.
+   *
+   * @param options - The ttl, the wait and others. A numeric duration is in milliseconds.
+   * @param callback - Receives the lease.
+   * @returns The callback's result.
+   * @throws The errors of `client.withLock`.
+   */
   withLock<T>(options: LockOptions | undefined, callback: LockCallback<T>): Promise<T>;
   async withLock<T>(...args: ScopeArguments<LockOptions, Lease, T>): Promise<T> {
     const [options, callback] = splitArguments(args);
@@ -59,15 +86,20 @@ export class Lock {
     return await runWithLease(this.#take(operation, options)!, options, callback);
   }
 
-  /** Runs `callback` under the lock if it is free. See `client.tryWithLock`. */
+  /** Runs `callback` under the lock if it is free, with the default options. */
   tryWithLock<T>(callback: LockCallback<T>): Promise<TryResult<T>>;
+  /**
+   * Runs `callback` under the lock if it is free. See `client.tryWithLock`.
+   *
+   * @param options - The ttl and others. A numeric duration is in milliseconds.
+   * @param callback - Receives the lease.
+   * @returns An object with the callback's result as `value`, or null if the lock is busy.
+   */
   tryWithLock<T>(options: TryOptions | undefined, callback: LockCallback<T>): Promise<TryResult<T>>;
   async tryWithLock<T>(...args: ScopeArguments<TryOptions, Lease, T>): Promise<TryResult<T>> {
     const [options, callback] = splitArguments(args);
     const lease = await this.#tryAcquire(options);
-    return lease === null
-      ? { acquired: false }
-      : { acquired: true, value: await runWithLease(lease, options, callback) };
+    return lease && { value: await runWithLease(lease, options, callback) };
   }
 
   /** @internal */

@@ -34,16 +34,26 @@ class ConfigSource implements Config {
  * Provides locks by name. One configuration specifies each name's store, type and options. A store
  * is opened on first use. Options that are passed when acquiring override the configuration.
  *
- *     await using manager = new Manager({
- *       stores: { main: { url: "redis://localhost" }, local: { url: "sqlite:a.db" } },
- *       defaults: { store: "main", ttl: "30s" },
- *       prefix: { "report:": { store: "local", wait: "5s" } },
- *       name: { workers: { kind: "semaphore", capacity: 10 } },
- *     });
- *     await manager.lock("report:2031").withLock(async (lease) => { … });
+ * @example
+ * ```js
+ * const manager = new Manager({
+ *   stores: { main: { url: "memory://" } },
+ *   defaults: { store: "main", ttl: "30s" },
+ *   prefix: { "report:": { wait: "5s" } },
+ *   name: { workers: { kind: "semaphore", capacity: 10 } },
+ * });
+ * await manager.lock("report:2031").withLock((lease) => console.log(lease.fencingToken));
+ * await manager.close();
+ * ```
  */
 export class Manager extends ClientBase {
-  /** Creates a manager. Throws `InvalidInputError` for an invalid configuration. */
+  /**
+   * Creates a manager.
+   *
+   * @param config - The keys of docs/manager.md. A numeric duration is in milliseconds.
+   * @param options - The options for all of its stores.
+   * @throws `InvalidInputError` if the configuration is invalid.
+   */
   constructor(config: Config, options?: ClientOptions) {
     const { format, text } =
       config instanceof ConfigSource ? config : new ConfigSource("json", encodeConfig(config));
@@ -52,17 +62,43 @@ export class Manager extends ClientBase {
     );
   }
 
-  /** Creates a manager from TOML text. */
+  /**
+   * Creates a manager from TOML text.
+   *
+   * @param toml - The configuration, in which a numeric duration is in seconds.
+   * @param options - The options for all of its stores.
+   * @throws `InvalidInputError` if the configuration is invalid.
+   * @example
+   * ```js
+   * await Manager.fromToml('stores.main.url = "memory://"').close();
+   * ```
+   */
   static fromToml(toml: string, options?: ClientOptions): Manager {
     return new Manager(new ConfigSource("toml", requireString("the configuration", toml)), options);
   }
 
-  /** Creates a manager from a TOML file. Throws `StoreFailedError` if it cannot be read. */
+  /**
+   * Creates a manager from a TOML file.
+   *
+   * @param path - The file, in which a numeric duration is in seconds.
+   * @param options - The options for all of its stores.
+   * @throws `StoreFailedError` if the file cannot be read.
+   * @throws `InvalidInputError` if the configuration is invalid.
+   */
   static fromFile(path: string, options?: ClientOptions): Manager {
     return new Manager(new ConfigSource("file", requireString("the path", path)), options);
   }
 
-  /** Returns an exclusive lock. Throws `InvalidInputError` if the name has no store or another type. */
+  /**
+   * Returns an exclusive lock with the configured store and options.
+   *
+   * @param name - The lock's name.
+   * @throws `InvalidInputError` if the name has no store, or another type.
+   * @example
+   * ```js
+   * await manager.lock("report:2031").withLock({ wait: "5s" }, () => console.log("held"));
+   * ```
+   */
   lock(name: string): Lock {
     return new Lock(this.#open(name, "exclusive"), name);
   }
@@ -93,14 +129,30 @@ export class Manager extends ClientBase {
 
   /**
    * Requests a release, and force-releases the leases that remain after the grace period, unless
-   * `signal` has aborted. Rejects with `UnsupportedError` unless `permissions.force_release` is set.
+   * `signal` has aborted.
+   *
+   * @param name - The lock's name.
+   * @param options - The reason and the grace period.
+   * @returns The outcome. Test its `status`.
+   * @throws `UnsupportedError` unless `permissions.force_release` is set.
+   * @example
+   * ```js
+   * await manager.revoke("report:2031", { reason: "overdue", gracePeriod: "5s" });
+   * ```
    */
   async revoke(name: string, options: RequestReleaseOptions): Promise<RequestReleaseResult> {
     const request = encodeReleaseRequest(name, options);
     return call(this.handle, protocol.revoke({ request }), name, options.signal);
   }
 
-  /** Checks all stores concurrently, within 5 s. A store's failure is part of its result. */
+  /**
+   * Checks all stores concurrently, within 5 s. A store's failure is part of its result.
+   *
+   * @example
+   * ```js
+   * for (const { store, error } of await manager.health()) console.log(store, error ?? "healthy");
+   * ```
+   */
   health(): Promise<readonly StoreHealth[]> {
     return call(this.handle, protocol.checkHealth());
   }

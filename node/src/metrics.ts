@@ -3,10 +3,11 @@
 import type { Duration } from "./options.js";
 import type { MetricsSpec } from "./protocol.js";
 import {
-  encodeDuration,
+  encodeTtl,
   optional,
   requireBoolean,
   requireOptions,
+  requirePlainObject,
   requireString,
   typeError,
 } from "./validate.js";
@@ -33,9 +34,7 @@ export function encodeMetrics(options: MetricsOptions | undefined): MetricsSpec 
   if (!Array.isArray(groups)) {
     throw typeError("metrics.groups", groups, "an array of strings");
   }
-  if (typeof labels !== "object" || labels === null) {
-    throw typeError("metrics.labels", labels, "an object");
-  }
+  requirePlainObject("metrics.labels", labels);
   return {
     enabled: optional(requireBoolean, "metrics.enabled", enabled),
     groups: groups.map((group) => requireString("a group of metrics.groups", group)),
@@ -43,6 +42,6 @@ export function encodeMetrics(options: MetricsOptions | undefined): MetricsSpec 
       name,
       value: requireString(`metrics.labels.${name}`, value),
     })),
-    report_interval: optional(encodeDuration, "metrics.reportInterval", reportInterval),
+    report_interval: optional(encodeTtl, "metrics.reportInterval", reportInterval),
   };
 }

@@ -1,6 +1,6 @@
 /** Acquiring multiple locks together. */
 
-import { InvalidInputError, withLockName } from "./errors.js";
+import { InvalidInputError, LockTimeoutError, withLockName } from "./errors.js";
 import { LeaseBase } from "./lease-base.js";
 import { Lease } from "./lease.js";
 import { Lock } from "./lock.js";
@@ -31,6 +31,13 @@ const SPEC_KEYS = ["lock", ...LOCK_KEYS.filter((key) => key !== "signal" && key 
  *
  * Its methods apply to all the leases. `isHeld` is true while all are held, and `signal` and `onLost`
  * report the first loss.
+ *
+ * @example
+ * ```js
+ * await client.withLocks(["account:1", "account:2"], (leases) => {
+ *   for (const lease of leases) console.log(lease.name, lease.fencingToken);
+ * });
+ * ```
  */
 export class MultiLease extends LeaseBase implements Iterable<Lease> {
   /** The individual leases, in the order in which the locks were listed. */
@@ -81,17 +88,20 @@ export async function tryAcquireEach(
   client: Handle,
   list: Iterable<LockLike>,
   options: TryOptions | undefined,
-): Promise<PromiseSettledResult<Lease | null>[]> {
+): Promise<PromiseSettledResult<Lease>[]> {
   const common = requireOptions(options, TRY_KEYS);
   const locks = encodeLocks(client, list, common);
   const message = protocol.tryAcquireEach({ locks });
   const native = await acquire(client, message, joinNames(locks), common.signal);
   const { each } = new MultiLease(native);
-  return callSync(native.handle(), protocol.eachResults()).map(({ part, error }, index) =>
-    error === null
-      ? { status: "fulfilled", value: part === null ? null : each[part]! }
-      : { status: "rejected", reason: withLockName(error, locks[index]!.name) },
-  );
+  return callSync(native.handle(), protocol.eachResults()).map(({ part, error }, index) => {
+    if (part !== null) {
+      return { status: "fulfilled", value: each[part]! };
+    }
+    // A busy lock is not "fulfilled", because callers of `Promise.allSettled` take that for success.
+    const reason = error ?? new LockTimeoutError(`the lock at index ${index} of the list is busy`);
+    return { status: "rejected", reason: withLockName(reason, locks[index]!.name) };
+  });
 }
 
 function joinNames(locks: readonly protocol.LockSpec[]): string {

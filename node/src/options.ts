@@ -13,7 +13,11 @@ import {
   requireUint32,
 } from "./validate.js";
 
-/** Milliseconds, or a string with a unit such as `"500ms"`, `"30s"`, `"5m"` or `"1h 30m"`. */
+/**
+ * Milliseconds, or a string with a unit such as `"500ms"`, `"30s"`, `"5m"` or `"1h 30m"`. For a ttl,
+ * a hold time, a grace period, `check` and `close`, a number from 1 to 99 is rejected, because it is
+ * probably meant as seconds.
+ */
 export type Duration = number | string;
 
 /** What an acquire does while the store is unavailable. */
@@ -114,8 +118,8 @@ function encodeOptions(options: LockOptions, mode: ModeSpec | undefined): Option
     ttl: optional(encodeTtl, "ttl", options.ttl),
     wait: optional(encodeDuration, "wait", options.wait),
     renew: optional(requireBoolean, "renew", options.renew),
-    max_hold: optional(encodeDuration, "maxHold", options.maxHold),
-    min_hold: optional(encodeDuration, "minHold", options.minHold),
+    max_hold: optional(encodeTtl, "maxHold", options.maxHold),
+    min_hold: optional(encodeTtl, "minHold", options.minHold),
     note: optional(requireString, "note", options.note),
     priority: optional(requireInt32, "priority", options.priority),
     deadlock_priority: optional(requireInt32, "deadlockPriority", options.deadlockPriority),

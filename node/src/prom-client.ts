@@ -17,6 +17,9 @@ export interface MetricsRegistry {
  * Call it once per registry, with all clients, and give them different `metrics.labels`.
  */
 export function registerMetrics(registry: MetricsRegistry, ...clients: (Client | Manager)[]): void {
+  if (clients.length === 0) {
+    throw new TypeError("registerMetrics got no client: pass the clients after the registry");
+  }
   let snapshot: readonly MetricFamily[] | undefined;
   // A scrape asks for all metrics synchronously, so they can share one snapshot.
   const collect = (): readonly MetricFamily[] => {

@@ -14,8 +14,8 @@ import {
   encodeTtl,
   optional,
   requireOptions,
+  requirePlainObject,
   requireString,
-  typeError,
 } from "./validate.js";
 
 /** What an instance publishes about itself, such as its address. */
@@ -52,7 +52,20 @@ export class Service {
     this.name = requireString("the service name", name);
   }
 
-  /** Lists an instance until its lease is released or lost. Rejects like `client.acquire`. */
+  /**
+   * Lists an instance until its lease is released or lost.
+   *
+   * @param options - The instance's id, metadata and ttl.
+   * @returns The instance's lease.
+   * @throws The errors of `client.acquire`.
+   * @example
+   * ```js
+   * const api = client.service("api");
+   * const registration = await api.register({ metadata: { address: "10.0.0.7:80" } });
+   * assert.equal((await api.instances()).length, 1);
+   * await registration.release();
+   * ```
+   */
   async register(options?: RegisterOptions): Promise<Registration> {
     const keys = ["id", "metadata", "ttl", ...WAIT_KEYS];
     const { id, metadata = {}, ttl, wait, signal } = requireOptions(options, keys);
@@ -74,7 +87,17 @@ export class Service {
     return (await call(this.#client, request, this.name, signal)).map(decodeInstance);
   }
 
-  /** Returns the live instances, and then the whole list after each change. Changes may be merged. */
+  /**
+   * Returns the live instances, and then the whole list after each change. Changes may be merged.
+   *
+   * @param options - A signal that ends the stream with its reason.
+   * @example
+   * ```js
+   * for await (const instances of client.service("api").watch()) {
+   *   if (instances.length === 0) break;
+   * }
+   * ```
+   */
   watch(options?: AbortOptions): ServiceWatcher {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const topic = protocol.serviceChanges({ name: this.name });
@@ -96,7 +119,18 @@ export class Registration extends Lease {
     return callSync(this.native.handle(), protocol.serviceInstanceId(), this.name);
   }
 
-  /** Replaces all metadata. Rejects with `LockLostError` if the lease has ended. */
+  /**
+   * Replaces all metadata.
+   *
+   * @param metadata - The new keys and values.
+   * @throws `LockLostError` if the lease has ended.
+   * @example
+   * ```js
+   * const registration = await client.service("api").register();
+   * await registration.setMetadata({ state: "draining" });
+   * await registration.release();
+   * ```
+   */
   async setMetadata(metadata: ServiceMetadata): Promise<void> {
     const request = protocol.serviceSetMetadata({ metadata: encodeMetadata(metadata) });
     await call(this.native.handle(), request, this.name);
@@ -104,10 +138,7 @@ export class Registration extends Lease {
 }
 
 function encodeMetadata(metadata: ServiceMetadata): protocol.ServiceMetadataInput[] {
-  // `Object.entries` would silently return nothing for a `Map`.
-  if (typeof metadata !== "object" || metadata === null || Symbol.iterator in metadata) {
-    throw typeError("metadata", metadata, "a plain object");
-  }
+  requirePlainObject("metadata", metadata);
   return Object.entries(metadata).map(([key, value]) => ({
     key: requireString("the metadata key", key),
     value: requireString(`metadata.${key}`, value),

@@ -5,7 +5,7 @@ import type { AbortOptions, Duration } from "./options.js";
 import type { ReleaseRequestSpec } from "./protocol.js";
 import type { ReleaseRequest } from "./records.js";
 import {
-  encodeDuration,
+  encodeTtl,
   optional,
   requireName,
   requireNonNegative,
@@ -40,7 +40,7 @@ export function encodeReleaseRequest(
   return {
     name: requireName(name),
     reason: requireString("reason", reason),
-    grace_period: encodeDuration("gracePeriod", gracePeriod),
+    grace_period: encodeTtl("gracePeriod", gracePeriod),
     fencing_token: optional(requireNonNegative, "fencingToken", fencingToken),
   };
 }

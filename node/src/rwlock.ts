@@ -8,6 +8,14 @@ import type { Handle } from "./native.js";
  *
  * Neither side starves. A new reader queues behind a waiting writer, and all waiting readers are
  * granted together when a writer releases.
+ *
+ * @example
+ * ```js
+ * const prices = client.rwlock("prices");
+ * await prices.read().withLock(async () => {
+ *   assert.equal(await prices.write().tryAcquire(), null);
+ * });
+ * ```
  */
 export class RwLock {
   /** The lock's name. */

@@ -8,7 +8,7 @@ import type { LeaseBase } from "./lease-base.js";
 import type { Lease } from "./lease.js";
 import type { AbortOptions } from "./options.js";
 import { createContextStorage, formatValue } from "./platform.js";
-import { requireCallback } from "./validate.js";
+import { requireCallback, requireFinished, typeError } from "./validate.js";
 
 /** A function that runs under a lease of type `L`. */
 export type Callback<L, T> = (lease: L) => T | PromiseLike<T>;
@@ -27,18 +27,20 @@ export interface RunContext<L = Lease> {
   readonly signal: AbortSignal;
 }
 
-/** The result of `tryWithLock` and `runOnce`. */
-export type TryResult<T> =
-  | { readonly acquired: true; readonly value: T }
-  | { readonly acquired: false; readonly value?: undefined };
+/** The callback's result as `value`, or null if the callback was skipped. */
+export type TryResult<T> = { readonly value: T } | null;
 
 export function splitArguments<O, L, T>(
   args: ScopeArguments<O, L, T>,
 ): [options: O | undefined, callback: Callback<L, T>] {
   const [first, second] = args;
-  return typeof first === "function"
-    ? [undefined, first as Callback<L, T>]
-    : [first, requireCallback(second)];
+  if (typeof first !== "function") {
+    return [first, requireCallback(second)];
+  }
+  if (second !== undefined) {
+    throw typeError("the argument after the callback", second, "the options before the callback");
+  }
+  return [undefined, requireCallback(first as Callback<L, T>)];
 }
 
 /**
@@ -60,7 +62,7 @@ export async function runWithLease<L extends LeaseBase, T>(
       lease.cancelMinHold();
       throwIfAborted(options.signal);
     }
-    result = await runInFrame(frame, () => callback(lease));
+    result = requireFinished(await runInFrame(frame, () => callback(lease)));
   } catch (error) {
     frame.lease = undefined;
     await lease.release().catch(() => undefined);
@@ -87,7 +89,7 @@ export async function runWithContext<L extends LeaseBase, T>(
   const controller = new AbortController();
   const links = [lease.signal, signal].map((source) => forwardAbort(source, controller));
   try {
-    return await callback({ lease, signal: controller.signal });
+    return requireFinished(await callback({ lease, signal: controller.signal }));
   } finally {
     links.forEach((unlink) => unlink());
   }

@@ -27,8 +27,14 @@ export class Semaphore {
   }
 
   /**
-   * Returns a lock for `count` permits, from 1 to the capacity. Requests are granted in arrival
-   * order, so a large request blocks smaller ones behind it.
+   * Returns a lock for permits that are granted and released together. Requests are granted in
+   * arrival order, so a large request blocks smaller ones behind it.
+   *
+   * @param count - From 1 to the capacity. Otherwise, acquiring rejects with `InvalidInputError`.
+   * @example
+   * ```js
+   * await client.semaphore("exports", 10).permits(3).withLock(() => console.log("three of ten"));
+   * ```
    */
   permits(count = 1): Lock {
     const permits = requireUint32("permits", count);
@@ -36,14 +42,20 @@ export class Semaphore {
   }
 
   /**
-   * Changes the capacity, even while permits are held, and returns the version of the change.
+   * Changes the capacity, even while permits are held.
    *
    * Holders keep their permits. A waiter that needs more than the new capacity is rejected. Clients
    * still configured with the old capacity use the new one. The store forgets the old value after
    * 12 to 24 hours without use.
    *
-   * Rejects with `InvalidInputError` if the current capacity differs from `this.capacity`. It is safe
-   * to retry after a `StoreUnavailableError`.
+   * @param newCapacity - The new number of permits.
+   * @returns The version of the change.
+   * @throws `InvalidInputError` if the current capacity differs from `this.capacity`.
+   * @throws `StoreUnavailableError` if the change may have been applied. Retrying is safe.
+   * @example
+   * ```js
+   * await client.semaphore("exports", 10).resize(20);
+   * ```
    */
   async resize(newCapacity: number): Promise<number> {
     const request = protocol.resize({

@@ -57,6 +57,7 @@ export function encodeDuration(what: string, value: Duration): string {
   return requireString(what, value);
 }
 
+/** Encodes a duration for which less than 100 ms is implausible, and would do harm silently. */
 export function encodeTtl(what: string, value: Duration): string {
   if (typeof value === "number" && value > 0 && value < MIN_NUMERIC_TTL) {
     throw new InvalidInputError(
@@ -130,7 +131,70 @@ export function requireCallback<T>(callback: T | undefined): T {
   if (typeof callback !== "function") {
     throw typeError("the callback", callback, "a function");
   }
+  if (tagOf(callback)?.endsWith("GeneratorFunction")) {
+    throw unfinishedWork("is a generator function", "acquire the lock inside it");
+  }
   return callback;
+}
+
+/** The tags of the iterators whose work happens only when they are read. */
+const LAZY_TAGS = new Set(["Generator", "AsyncGenerator", "Iterator Helper"]);
+
+/** Checks the awaited result of a callback that ran under a lease, which is released next. */
+export function requireFinished<T>(result: T): T {
+  if (typeof result !== "object" || result === null) {
+    return result;
+  }
+  if (LAZY_TAGS.has(tagOf(result) ?? "")) {
+    throw unfinishedWork("returned a generator", "read it before returning");
+  }
+  if (Array.isArray(result) && result.some((item) => typeof item?.then === "function")) {
+    throw unfinishedWork("returned an array of promises", "return `Promise.all` of them");
+  }
+  return result;
+}
+
+/** Unlike `instanceof`, the tag also identifies the values of another realm. */
+function tagOf(value: object): string | undefined {
+  return (value as { [Symbol.toStringTag]?: string })[Symbol.toStringTag];
+}
+
+function unfinishedWork(problem: string, fix: string): TypeError {
+  return new TypeError(`the callback ${problem}, whose work would run after the release: ${fix}`);
+}
+
+/** Rejects the arguments beyond the first `count`, which JavaScript would ignore. */
+export function rejectSurplus(callee: string, args: ArrayLike<unknown>, count: number): void {
+  for (let index = count; index < args.length; index += 1) {
+    const surplus = args[index];
+    if (surplus !== undefined) {
+      throw new TypeError(
+        `${callee} takes at most ${count} argument${count === 1 ? "" : "s"}, but argument ` +
+          `${index + 1} is ${describe(surplus)}: ${SURPLUS_FIXES[typeof surplus] ?? "remove it"}`,
+      );
+    }
+  }
+}
+
+const SURPLUS_FIXES: Readonly<Record<string, string>> = {
+  function: "await the result, or pass the callback to a method such as withLock",
+  object: "remove it; the options of a lock belong to acquire or withLock",
+};
+
+/** Checks an object whose entries are read. For a `Map` or a promise, there would be none. */
+export function requirePlainObject<T extends object>(what: string, value: T): T {
+  if (!isPlainObject(value)) {
+    throw typeError(what, value, "a plain object");
+  }
+  return value;
+}
+
+function isPlainObject(value: unknown): value is object {
+  if (typeof value !== "object" || value === null || Symbol.iterator in value) {
+    return false;
+  }
+  const { then, addEventListener } = value as Record<string, unknown>;
+  return typeof then !== "function" && typeof addEventListener !== "function";
 }
 
 /**
@@ -144,8 +208,8 @@ export function requireOptions<T extends object>(
   if (options === undefined) {
     return {} as T;
   }
-  if (typeof options !== "object" || options === null) {
-    throw new TypeError(`options are ${describe(options)}: expected an object`);
+  if (!isPlainObject(options)) {
+    throw new TypeError(`options are ${describe(options)}: expected { ${keys.join(", ")} }`);
   }
   for (const key of Object.keys(options)) {
     if (!keys.includes(key)) {

@@ -243,7 +243,7 @@ for (const store of STORES) {
           const countingDown = other.countDownLatch(`l${iteration}`, 1).countDown();
           await yieldTimes(Math.floor(random() * 12));
           controller.abort(reason);
-          assert.ok([undefined, reason].includes((await wait) as undefined));
+          assert.ok([true, reason].includes((await wait) as true));
           assert.equal(await countingDown, 0);
           await latch.wait();
         }

@@ -1,9 +1,10 @@
 /** The JavaScript fencing helpers reject stale writes on real database servers. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { describe, test } from "node:test";
 
-import { LockLostError, fencing } from "leasehold";
+import { LockLostError, connect, fencing } from "leasehold";
 import mysql from "mysql2/promise";
 import pg from "pg";
 
@@ -115,3 +116,25 @@ for (const [name, dialect, open, placeholders] of [
     });
   });
 }
+
+describe("on etcd", async () => {
+  const url = await startDatabase("etcd");
+  const skip = typeof url === "string" ? url : false;
+
+  test("a transaction with etcdCondition fails after the loss", { skip }, async () => {
+    const { host } = url as URL;
+    await using client = connect(`etcd://${host}`);
+    const lease = await client.acquire("a", { ttl: "1h" });
+    const { key, createRevision } = fencing.etcdCondition(lease);
+    const succeeds = (): boolean =>
+      execFileSync("etcdctl", ["--endpoints", host, "txn"], {
+        input: `create("${key}") = "${createRevision}"\n\nput balance 70\n\n\n`,
+        env: { PATH: `${process.env["LEASEHOLD_SERVERS"]}/etcd/bin:${process.env["PATH"]}` },
+        encoding: "utf8",
+      }).startsWith("SUCCESS");
+    assert.ok(succeeds());
+    await client.forceRelease("a", { reason: "a test" });
+    assert.equal(succeeds(), false);
+    await lease.release();
+  });
+});

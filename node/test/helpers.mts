@@ -90,10 +90,12 @@ export const redis = typeof started === "string" ? undefined : started;
 export const noRedis = typeof started === "string" ? started : false;
 
 /**
- * Starts a private database server (testkit/src/bin/deployment.rs). Returns its URL, or the reason
- * why it is unavailable.
+ * Starts a private database server (testkit/src/bin/deployment.rs). Returns the URL of its first
+ * member, or the reason why it is unavailable.
  */
-export async function startDatabase(name: "postgresql" | "mariadb"): Promise<URL | string> {
+export async function startDatabase(
+  name: "postgresql" | "mariadb" | "etcd",
+): Promise<URL | string> {
   const program = join(TARGET_DIR, "debug", "deployment");
   const start = async (): Promise<URL | string> => {
     if (!existsSync(program)) {
@@ -105,7 +107,7 @@ export async function startDatabase(name: "postgresql" | "mariadb"): Promise<URL
     const [status, ...rest] = ((await lines.next()).value ?? "absent the process exited").split(
       " ",
     );
-    return status === "ready" ? new URL(rest[1]) : rest.join(" ");
+    return status === "ready" ? new URL(rest[1]!.split(",")[0]!) : rest.join(" ");
   };
   const started = await start();
   if (typeof started === "string" && required.includes(name)) {

@@ -212,6 +212,8 @@ describe("URLs", () => {
 
   test("an error does not contain a password, wherever it was passed", async () => {
     const client = connect("memory://");
+    const closed = connect("memory://");
+    await closed.close();
     const url = "redis://user:canary@/";
     const calls: ((value: never) => unknown)[] = [
       (value) => connect(value),
@@ -219,16 +221,27 @@ describe("URLs", () => {
       (value) => connect("memory://", { credentials: value }),
       (value) => connect("memory://", { retry: value }),
       (value) => connect("memory://", { audit: value }),
-      (value) => client.acquire(value),
+      (value) => client.withLock(value, () => {}),
       (value) => client.acquire("a", value),
       (value) => client.acquire("a", { ttl: value }),
       (value) => client.acquire("a", { onUnavailable: value }),
       (value) => client.withLock("a", value),
       (value) => client.list(value),
+      (value) => client.acquireAll([value, ""]),
+      (value) => closed.acquire(value),
       (value) => client.resume(value),
     ];
     const urlObject = new URL("redis://user:canary@host");
-    for (const value of [url, `${url}\udc80`, urlObject, [url], { url }, { password: "canary" }]) {
+    const webUrl = "https://user:canary@host";
+    for (const value of [
+      url,
+      webUrl,
+      `${url}\udc80`,
+      urlObject,
+      [url],
+      { url },
+      { password: "canary" },
+    ]) {
       for (const call of calls) {
         try {
           await call(value as never);

@@ -92,8 +92,8 @@ for (const store of STORES) {
     test("forceRelease ends a reader of a lock that never had a writer", async () => {
       const client = connect(store.url());
       const lease = await client.rwlock("prices").read().acquire();
-      assert.equal(await client.forceRelease("prices", { reason: "a test" }), lease.fencingToken);
-      assert.equal(await client.forceRelease("prices", { reason: "a test" }), null);
+      assert.equal(await client.forceRelease("prices", { reason: "a test" }), true);
+      assert.equal(await client.forceRelease("prices", { reason: "a test" }), false);
       await lease.release();
       await client.close();
     });
@@ -173,8 +173,8 @@ for (const store of STORES) {
         fencingToken: number;
         signal: AbortSignal;
       }) => {
-        assert.equal(await client.forceRelease("a", { reason, fencingToken: token + 1 }), null);
-        assert.equal(await client.forceRelease("a", { reason }), token);
+        assert.equal(await client.forceRelease("a", { reason, fencingToken: token + 1 }), false);
+        assert.equal(await client.forceRelease("a", { reason }), true);
         await waitForAbort(signal);
       };
       const lost = client.withLock("a", { ttl: 3000 }, body);

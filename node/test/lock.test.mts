@@ -209,7 +209,7 @@ for (const store of STORES) {
         await eventually(() => !lease.isHeld, "the lease expires");
         throw callbackError;
       };
-      await assert.rejects(throwAfterLoss, (error: unknown) => error === callbackError);
+      await assert.rejects(throwAfterLoss, { name: "SuppressedError", suppressed: callbackError });
     });
 
     storeTest("only a renewed lease outlives its ttl", async (client) => {

@@ -18,7 +18,7 @@ test("a loss is published once, as a warning", async () => {
     [first, "first-lock"],
     [second, "second-lock"],
   ] as const) {
-    await client.acquire(name, { maxHold: 20 });
+    await client.acquire(name, { maxHold: "20ms" });
     await eventually(() => about(name).length > 0, `the event for ${name}`);
   }
   assert.deepEqual(
@@ -33,7 +33,7 @@ test("NODE_DEBUG prints the events, and logging keeps no process alive", async (
     import { connect } from "leasehold";
     const timer = setInterval(() => {}, 1000);
     subscribe("leasehold:log", ({ level }) => level === "warn" && clearInterval(timer));
-    await connect("memory://").acquire("a", { maxHold: 20 });
+    await connect("memory://").acquire("a", { maxHold: "20ms" });
   `;
   const { code, err } = await runScript(program, [], { NODE_DEBUG: "leasehold" });
   assert.equal(code, 0);

@@ -122,13 +122,13 @@ test("revoke, requestRelease and forceRelease act on the holder", async (context
   const other = await manager.lock("a").acquire();
   assert.equal(
     await manager.forceRelease("a", { reason: "now", fencingToken: lease.fencingToken }),
-    null,
+    false,
   );
   assert.equal(
-    (await manager.requestRelease("a", { reason: "now", gracePeriod: 20 })).status,
+    (await manager.requestRelease("a", { reason: "now", gracePeriod: "20ms" })).status,
     "still_held",
   );
-  assert.equal(await manager.forceRelease("a", { reason: "now" }), other.fencingToken);
+  assert.equal(await manager.forceRelease("a", { reason: "now" }), true);
   await other.release();
 });
 
@@ -136,7 +136,7 @@ test("revoke does nothing if its signal has already aborted", async (context) =>
   const [manager] = createManager(context);
   const lease = await manager.lock("a").acquire();
   const signal = AbortSignal.abort(new Error("aborted by the test"));
-  const revoking = manager.revoke("a", { reason: "now", gracePeriod: 20, signal });
+  const revoking = manager.revoke("a", { reason: "now", gracePeriod: "20ms", signal });
   await assert.rejects(revoking, { message: "aborted by the test" });
   await lease.extend("20s");
   assert.equal(await lease.release(), "released");
@@ -147,7 +147,10 @@ test("forceRelease and revoke require permission", async () => {
   const manager = new Manager({ stores: { main: { url: "memory://" } } }, { audit });
   const lease = await manager.lock("a").acquire();
   await assert.rejects(manager.forceRelease("a", { reason: "now" }), UnsupportedError);
-  await assert.rejects(manager.revoke("a", { reason: "now", gracePeriod: 20 }), UnsupportedError);
+  await assert.rejects(
+    manager.revoke("a", { reason: "now", gracePeriod: "20ms" }),
+    UnsupportedError,
+  );
   assert.ok(lease.isHeld);
   await lease.release();
   await manager.close();

@@ -48,7 +48,7 @@ describe("the packed package", () => {
         // @ts-expect-error a barrier has no renew option
         await client.doubleBarrier("b", 1).enter({ renew: false });
         for (const tried of await client.tryAcquireEach(["d", lease.name])) {
-          if (tried.status === "fulfilled") await tried.value?.release();
+          if (tried.status === "fulfilled") await tried.value.release();
         }
         const adapted: Lease = await new AdaptiveTtl().wrap(client.lock("f")).acquire({ note: "n" });
         // @ts-expect-error an adaptive lock has no ttl option
@@ -58,7 +58,7 @@ describe("the packed package", () => {
         // @ts-expect-error no such database
         new fencing.FencingTable("fences", "oracle");
         const tried = await new TestStore().client().tryWithLock("t", () => 1);
-        if (tried.acquired) tried.value.toFixed();
+        if (tried) tried.value.toFixed();
         const both: [number, string] = await client.withLock("c", async (x) => [x.fencingToken, x.name]);
         return both[0] + (maybe?.fencingToken ?? 0);
       }

@@ -113,10 +113,7 @@ for (const store of STORES) {
         const body = client
           .election("e")
           .withLeadership({ value: "a", ttl: "3s" }, async (leadership) => {
-            assert.equal(
-              await other.forceRelease("e", { reason: "a test" }),
-              leadership.fencingToken,
-            );
+            assert.equal(await other.forceRelease("e", { reason: "a test" }), true);
             await waitForAbort(leadership.signal);
             assert.equal(leadership.isLeader, false);
             await assert.rejects(leadership.proclaim("still here"), LockLostError);
@@ -213,7 +210,7 @@ for (const store of STORES) {
 
     storeTest("leave throws if the barrier's lease was lost", async (client, other) => {
       const guard = await client.doubleBarrier("b", 1).enter({ ttl: "3s" });
-      assert.equal(await other.forceRelease("b", { reason: "a test" }), guard.fencingToken);
+      assert.equal(await other.forceRelease("b", { reason: "a test" }), true);
       await waitForAbort(guard.signal);
       await assert.rejects(guard.leave(), LockLostError);
       await waitUntilFree(client, "b");
@@ -228,7 +225,10 @@ for (const store of STORES) {
           { ttl },
         );
         const [a, b, c] = results.map((it) => (it.status === "fulfilled" ? it.value : it.reason));
-        assert.deepEqual([(a as Lease).name, b, (c as Lease).mode], ["a", null, "shared"]);
+        assert.deepEqual(
+          [(a as Lease).name, b.code, (c as Lease).mode],
+          ["a", "LOCK_TIMEOUT", "shared"],
+        );
         assert.equal(await (a as Lease).release(), "released");
         assert.ok((c as Lease).isHeld);
         // A duplicate name fails the whole call, but a mode conflict fails only its own lock.

@@ -54,8 +54,8 @@ onEachStore("a holder receives the request and releases", async (client) => {
 onEachStore("a lease from tryAcquireEach receives requests for its own name", async (client) => {
   const busy = await client.acquire("a");
   const [busyResult, freeResult] = await client.tryAcquireEach(["a", "b"]);
-  assert.ok(busyResult?.status === "fulfilled" && busyResult.value === null);
-  assert.ok(freeResult?.status === "fulfilled" && freeResult.value !== null);
+  assert.ok(busyResult?.status === "rejected");
+  assert.ok(freeResult?.status === "fulfilled");
   const next = freeResult.value.releaseRequests().next();
   const requesting = client.requestRelease("b", { reason: "only b", gracePeriod: TEST_TIMEOUT });
   assert.equal((await next).value?.reason, "only b");
@@ -68,7 +68,7 @@ onEachStore("a holder that ignores the request keeps the lock", async (client) =
   await client.withLock("a", async (lease) => {
     const result = await client.requestRelease("a", {
       reason: "now",
-      gracePeriod: 50,
+      gracePeriod: "50ms",
       fencingToken: lease.fencingToken,
     });
     assert.deepEqual(
@@ -77,7 +77,7 @@ onEachStore("a holder that ignores the request keeps the lock", async (client) =
     );
     const other = await client.requestRelease("a", {
       reason: "now",
-      gracePeriod: 50,
+      gracePeriod: "50ms",
       fencingToken: lease.fencingToken + 1,
     });
     assert.deepEqual(other, { status: "not_held", fencingToken: null, holder: null, others: [] });
@@ -104,7 +104,7 @@ onEachStore("a callback is called with each request", async (client) => {
     reasons.push(reason);
   });
   assert.equal(
-    (await client.requestRelease("a", { reason: "late", gracePeriod: 50 })).status,
+    (await client.requestRelease("a", { reason: "late", gracePeriod: "50ms" })).status,
     "not_held",
   );
   assert.equal(reasons.length, 2);
@@ -148,7 +148,7 @@ onEachStore("no request is sent if the signal has already aborted", async (clien
     reasons.push(reason);
   });
   const signal = AbortSignal.abort(new Error("request aborted"));
-  const requesting = client.requestRelease("a", { reason: "aborted", gracePeriod: 50, signal });
+  const requesting = client.requestRelease("a", { reason: "aborted", gracePeriod: "50ms", signal });
   await assert.rejects(requesting, { message: "request aborted" });
   assert.equal(
     (await client.requestRelease("a", { reason: "delivered", gracePeriod: 1000 })).status,
@@ -158,7 +158,7 @@ onEachStore("no request is sent if the signal has already aborted", async (clien
   assert.deepEqual(reasons, ["delivered"]);
   const invalid = client.requestRelease("a", {
     reason: "now",
-    gracePeriod: 50,
+    gracePeriod: "50ms",
     signal: 1 as never,
   });
   await assert.rejects(invalid, TypeError);
@@ -260,7 +260,7 @@ test("release requests are written to the audit log", async () => {
   const path = join(tempDir(), "audit.jsonl");
   const client = connect("memory://", { audit: path });
   await client.withLock("a", async () => {
-    await client.requestRelease("a", { reason: "now", gracePeriod: 20 });
+    await client.requestRelease("a", { reason: "now", gracePeriod: "20ms" });
   });
   const lines = readFileSync(path, "utf8").trimEnd().split("\n");
   const events = lines.map((line) => JSON.parse(line) as { outcome: string; lock: string });

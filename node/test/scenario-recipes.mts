@@ -27,7 +27,7 @@ const STEPS: Record<string, (client: Client, step: Step) => Promise<unknown>> = 
   },
   async run_once(client, step) {
     const result = await client.runOnce(step.lock ?? "", step.period ?? 0, () => produce(step));
-    return result.acquired ? "ran" : "skipped";
+    return result ? "ran" : "skipped";
   },
   async last_run(client, { lock = "" }) {
     return (await client.lastRun(lock))?.status ?? "none";

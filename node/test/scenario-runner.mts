@@ -177,7 +177,7 @@ class Runner {
         return assert.equal(await resultCode(() => semaphore.resize(step.permits ?? 0)), expect);
       }
       case "request_release": {
-        const options = { reason: step.note ?? "", gracePeriod: step.wait ?? 0 };
+        const options = { reason: step.note ?? "", gracePeriod: `${step.wait ?? 0}ms` };
         const status = this.#client(step)
           .requestRelease(lock, options)
           .then(
@@ -196,12 +196,15 @@ class Runner {
       case "force_release": {
         const token = who === "" ? undefined : this.#singleLease(who).fencingToken;
         return assert.equal(
-          (await observer.forceRelease(lock, { fencingToken: token, reason: "a test" })) !== null,
+          await observer.forceRelease(lock, { fencingToken: token, reason: "a test" }),
           expect,
         );
       }
       case "check":
-        return assert.equal(await resultCode(() => this.#lease(who).check(step.min)), expect);
+        return assert.equal(
+          await resultCode(() => this.#lease(who).check(millis(step.min))),
+          expect,
+        );
       case "held":
         return assert.equal(this.#lease(who).isHeld, expect);
       case "lost": {
@@ -307,8 +310,8 @@ class Runner {
     const common: LockOptions = {
       ttl,
       renew,
-      maxHold,
-      minHold: step.min_hold,
+      maxHold: millis(maxHold),
+      minHold: millis(step.min_hold),
       onUnavailable: step.on_unavailable,
       note,
       owner,
@@ -377,11 +380,12 @@ class Runner {
     try {
       const results = await this.#client(step).tryAcquireEach(locks, { ttl: millis(ttl) });
       return results.map((result, index) => {
-        if (result.status === "fulfilled" && result.value !== null) {
+        if (result.status === "fulfilled") {
           this.#leases.set(`${who}.${locks[index]}`, result.value);
           return "held";
         }
-        return result.status === "fulfilled" ? "busy" : (result.reason as LockError).code;
+        const { code } = result.reason as LockError;
+        return code === "LOCK_TIMEOUT" ? "busy" : code;
       });
     } catch (error) {
       return error instanceof LockError ? error.code : String(error);

@@ -86,7 +86,7 @@ test("tryWithLock runs its callback only if the lock is free", async () => {
   const nested = await client.tryWithLock("a", { ttl: "5s" }, () =>
     client.tryWithLock("a", () => assert.fail("the lock is busy")),
   );
-  assert.deepEqual(nested, { acquired: true, value: { acquired: false } });
+  assert.deepEqual(nested, { value: null });
   const failure = new Error("from the callback");
   await assert.rejects(
     client.tryWithLock("a", () => Promise.reject(failure)),

@@ -13,7 +13,7 @@ await client.ping(); // fail at startup if the URL is wrong
 async function processJob(job, token) {
   const name = `account:${job.data.account}`;
   const result = await client.tryWithLock(name, { ttl: "10s" }, (lease) => syncAccount(job, lease));
-  if (result.acquired) return result.value;
+  if (result) return result.value;
 
   // Free this slot for another job. The jitter spreads out the jobs of one account.
   console.log(`job ${job.id} delayed: ${name} is busy`);
