@@ -261,3 +261,18 @@ def test_bytes_names_and_text_durations(client: leasehold.Client) -> None:
 def test_version_matches_workspace() -> None:
     manifest = tomllib.loads((Path(__file__).parents[2] / "Cargo.toml").read_text())
     assert leasehold.__version__ == manifest["workspace"]["package"]["version"]
+
+
+def test_a_mutable_duration_is_read_for_each_lock() -> None:
+    class Setting:
+        seconds = 100.0
+
+        def __float__(self) -> float:
+            return self.seconds
+
+    ttl: Any = Setting()
+    with leasehold.connect("memory://") as client:
+        client.lock("a", ttl=ttl)
+        ttl.seconds = 500.0
+        with client.lock("a", ttl=ttl):
+            assert client.inspect("a").holders[0].remaining_ttl > 200

@@ -82,10 +82,18 @@ def _convert(**options: object) -> Options:
     return Options(options_spec(options))
 
 
+def _convert_once(**options: object) -> Options:
+    if any(it is not None and type(it).__hash__ is object.__hash__ for it in options.values()):
+        raise TypeError("an object that is hashed by its identity may change")
+    return _convert(**options)
+
+
 def _add_mode(options: Options, **mode: Unpack[_protocol.OptionsSpec]) -> Options:
     return Options({**options.spec, **mode})
 
 
 # Typed, because `True == 1`, and each option accepts only one of them.
-_cached_convert: Callable[..., Options] = functools.lru_cache(_CACHE_SIZE, typed=True)(_convert)
+_cached_convert: Callable[..., Options] = functools.lru_cache(_CACHE_SIZE, typed=True)(
+    _convert_once
+)
 _cached_add_mode: Callable[..., Options] = functools.lru_cache(_CACHE_SIZE)(_add_mode)
