@@ -11,7 +11,7 @@ let ffi: Target =
     ? .binaryTarget(name: "LeaseholdFFI", path: framework) : .systemLibrary(name: "LeaseholdFFI")
 
 // Their sources are links to examples/, testkit/ and bench/.
-let programs: [Target] = ["example", "demo-contender", "test-contender", "bench-worker"].map {
+let programs: [Target] = ["example", "demo-contender", "test-contender", "test-relay", "bench-worker"].map {
     .executableTarget(name: $0, dependencies: ["Leasehold"], path: "Programs/\($0)")
 }
 

@@ -12,9 +12,9 @@ pub use crate::runtime::default_env;
 pub use crate::runtime::set_default_env;
 pub use crate::store::{
     AcquireRequest, Availability, BatchMode, CurrentHolder, Grant, InspectQuery, KvChange, KvEntry,
-    KvStore, LeaseRef, QueueOptions, RateLimitStore, RateRequest, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
-    WaitEdge, WaitForGraph, WatchResponse, open,
+    KvStore, LeaseRef, QueueOptions, RateLimitStore, RateOperation, RateRequest, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest,
+    TryAcquire, Wait, WaitEdge, WaitForGraph, WatchResponse, open,
 };
 #[cfg(feature = "native")]
 pub use crate::sys::BootClock;

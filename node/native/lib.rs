@@ -7,7 +7,7 @@
 pub mod exit;
 
 use leasehold_ffi as ffi;
-use napi::bindgen_prelude::{ClassInstance, Env, Function, Result, Uint8Array};
+use napi::bindgen_prelude::{Env, Function, Result, Uint8Array};
 use napi::threadsafe_function::ThreadsafeFunctionCallMode;
 use napi_derive::napi;
 
@@ -83,11 +83,6 @@ impl Handle {
     #[napi]
     pub fn join(&self, other: &Handle) -> Handle {
         Self(self.0.join(&other.0))
-    }
-
-    #[napi]
-    pub fn under(&self, enclosing: Vec<ClassInstance<'_, LeaseHandle>>) -> Handle {
-        Self(self.0.under(enclosing.iter().map(|lease| lease.0.clone())))
     }
 
     #[napi]

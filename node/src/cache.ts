@@ -1,24 +1,18 @@
 /** The shared cache. */
 
-import { type Codec, encodeValue, requireCodec } from "./codec.js";
-import { DeadlockError } from "./errors.js";
+import { type Codec, decodeValue, encodeValue, requireCodec } from "./codec.js";
+import { runOutside } from "./enclosing.js";
 import { Lease } from "./lease.js";
 import { acquire, call, open, tryAcquire } from "./messages.js";
 import type { Handle, LeaseHandle } from "./native.js";
 import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
+import { runAndReport, thrown } from "./outcome.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
-import {
-  errorText,
-  isInside,
-  runInside,
-  runOutside,
-  runWithContext,
-  runWithLease,
-} from "./scope.js";
-import type { Callback, RunContext } from "./scope.js";
+import { type Callback, type RunContext, runWithLease } from "./scope.js";
 import {
   encodeDuration,
+  encodePeriod,
   encodeTtl,
   optional,
   requireBoolean,
@@ -26,6 +20,7 @@ import {
   requireOptions,
   requireString,
   requireUint32,
+  typeError,
 } from "./validate.js";
 
 /** The options of `client.cache`. */
@@ -71,11 +66,17 @@ const KEYS = [
 /**
  * A cache that all clients of a store share, from `client.cache(name, { ttl })`. Keep this object,
  * because it owns the local tier. See docs/cache.md.
+ *
+ * @example
+ * ```js
+ * const users = client.cache("users", { ttl: "5m" });
+ * const user = await users.getOrCompute("42", () => ({ name: "Ada" }));
+ * await users.invalidate("42");
+ * ```
  */
 export class Cache<T = unknown> {
   /** The cache's name. */
   readonly name: string;
-  readonly #client: Handle;
   readonly #handle: Handle;
   readonly #codec: Codec<T>;
 
@@ -84,13 +85,9 @@ export class Cache<T = unknown> {
     const { ttl, staleWhileRevalidate, codec } = requireOptions(options, KEYS);
     const spec = protocol.cacheOpen({
       name: requireString("the cache name", name),
-      ttl: encodeTtl("ttl", ttl),
-      stale_while_revalidate: optional(
-        encodeDuration,
-        "staleWhileRevalidate",
-        staleWhileRevalidate,
-      ),
-      absent_ttl: optional(encodeTtl, "absentTtl", options.absentTtl),
+      ttl: encodePeriod("ttl", ttl),
+      stale_while_revalidate: optional(encodePeriod, "staleWhileRevalidate", staleWhileRevalidate),
+      absent_ttl: optional(encodePeriod, "absentTtl", options.absentTtl),
       local_capacity: optional(requireUint32, "localCapacity", options.localCapacity),
       local_ttl: optional(encodeTtl, "localTtl", options.localTtl),
       lease_ttl: optional(encodeTtl, "leaseTtl", options.leaseTtl),
@@ -99,46 +96,46 @@ export class Cache<T = unknown> {
       fail_open: optional(requireBoolean, "failOpen", options.failOpen),
     });
     this.#codec = requireCodec(codec);
-    this.#client = client;
     this.#handle = open(client, spec, name);
     this.name = name;
   }
 
   /**
    * Returns a key's value, or null if it is absent. On a miss, one caller runs its loader and the
-   * others wait. A stale value is returned at once, and is reloaded in the background.
+   * others wait. A stale value is returned at once, and is reloaded in the background, in the
+   * caller's async context. A value that cannot be decoded is loaded again.
    *
-   * Rejects with the loader's error, which is not cached, with `LoadFailedError` if the loader of
-   * another call of this client fails, with `DeadlockError` if called by the key's own loader or
-   * writer, or like `client.withLock`.
+   * @param key - At most 1,000 bytes, together with the cache's name.
+   * @param loader - Returns the value. Its error rejects the call, and is not cached.
+   * @throws TypeError if the loader's value would change in JSON, as a `Date` or a `Map` would.
+   * @throws {@link LoadFailedError} if the loader of another call of this client fails.
+   * @throws {@link DeadlockError} if the caller is the key's own loader or writer.
+   * @throws {@link LockLostError} if the loader's lease was lost, for example at `loadTimeout`.
+   * @example
+   * ```js
+   * const users = client.cache("users", { ttl: "5m" });
+   * const user = await users.getOrCompute("42", () => ({ name: "Ada" }));
+   * ```
    */
   async getOrCompute(
     key: string,
     loader: CacheLoader<T>,
     options?: AbortOptions,
   ): Promise<T | null> {
-    const [fields, { signal }] = [encodeKey(key), requireOptions(options, ABORT_KEYS)];
-    requireCallback(loader);
-    const entry = await call(this.#handle, protocol.cacheGet(fields), this.name, signal);
-    if (entry !== null) {
-      if (entry.stale) {
-        // The core logs a failed refresh.
-        runOutside(() => this.#refresh(key, loader)).catch(() => undefined);
-      }
-      return this.#decode(entry.value);
-    }
-    this.#rejectRecursion(key);
-    const miss = open(this.#handle, protocol.cacheOpenMiss(fields), this.name);
-    const lease = await tryAcquire(miss, protocol.cacheBeginLoad(), this.name, signal);
-    if (lease !== null) {
-      return this.#produce(lease, key, loader, signal);
-    }
-    return this.#decode((await call(miss, protocol.cacheLoaded(), this.name)).value);
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    return this.#getOrCompute(this.#handle, key, requireCallback(loader), signal);
   }
 
   /**
    * Removes a key's value, runs `writer` to update the source, and caches and returns its result.
-   * Readers wait meanwhile. Rejects like `getOrCompute`, and then leaves the key invalidated.
+   * Readers wait meanwhile. If the writer fails or returns nothing, the key is left invalidated.
+   *
+   * @throws The errors of `getOrCompute`.
+   * @example
+   * ```js
+   * const users = client.cache("users", { ttl: "5m" });
+   * await users.writeThrough("42", () => ({ name: "Grace" }));
+   * ```
    */
   async writeThrough(
     key: string,
@@ -148,30 +145,51 @@ export class Cache<T = unknown> {
     const { signal } = requireOptions(options, ABORT_KEYS);
     requireCallback(writer);
     const message = protocol.cacheBeginWrite(encodeKey(key));
-    this.#rejectRecursion(key);
     const lease = await acquire(this.#handle, message, this.name, signal);
-    return this.#produce(lease, key, writer, signal);
+    return this.#produce(lease, writer, signal);
   }
 
-  /** Returns a function that caches the results of `load`, under the key that `key` computes. */
+  /**
+   * Returns a function that caches the results of `load`. It never gets the result of another wrapped
+   * function: if two use the same key, each replaces the other's value, and a warning is logged.
+   *
+   * @param key - Computes the key from the arguments.
+   * @example
+   * ```js
+   * const users = client.cache("users", { ttl: "5m" });
+   * const name = users.wrap((id) => "Ada", (id) => `name:${id}`);
+   * ```
+   */
   wrap<A extends unknown[]>(
     load: (...args: A) => ReturnType<CacheLoader<T>>,
     key: (...args: A) => string,
   ): (...args: A) => Promise<T | null> {
     [load, key].forEach(requireCallback);
-    return async (...args) => this.getOrCompute(key(...args), () => load(...args));
+    const handle = open(this.#handle, identify(this.name, load, key), this.name);
+    return async (...args) => this.#getOrCompute(handle, key(...args), () => load(...args));
   }
 
-  /** Returns a key's value even if it is stale, null if it is absent, or undefined on a miss. */
+  /**
+   * Returns a key's value even if it is stale, null if it is absent, or undefined on a miss.
+   *
+   * @throws The codec's error, if the value cannot be decoded.
+   */
   async get(key: string, options?: AbortOptions): Promise<T | null | undefined> {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const entry = await call(this.#handle, protocol.cacheGet(encodeKey(key)), this.name, signal);
-    return entry === null ? undefined : this.#decode(entry.value);
+    return entry === null ? undefined : decodeValue(this.#codec, entry.value);
   }
 
-  /** Caches a value, or its absence. A load in progress cannot overwrite it. */
+  /**
+   * Caches a value, or with null its absence. A load in progress cannot overwrite it.
+   *
+   * @throws TypeError if the value is undefined, or would change in JSON.
+   */
   async set(key: string, value: T | null): Promise<void> {
-    const fields = { ...encodeKey(key), value: encodeValue(this.#codec, value) };
+    if (value === undefined) {
+      throw typeError("the value", value, "a value, or null if the source has none");
+    }
+    const fields = { ...encodeKey(key), value: encodeValue(this.#codec, value).bytes };
     await call(this.#handle, protocol.cacheSet(fields), this.name);
   }
 
@@ -185,55 +203,81 @@ export class Cache<T = unknown> {
     return `<Cache ${JSON.stringify(this.name)}>`;
   }
 
-  async #refresh(key: string, loader: CacheLoader<T>): Promise<void> {
-    const message = protocol.cacheBeginRefresh({ key });
-    const lease = await tryAcquire(this.#handle, message, this.name, undefined);
-    if (lease !== null) {
-      await this.#produce(lease, key, loader, undefined);
-    }
-  }
-
-  #describe(key: string): string {
-    return `key ${JSON.stringify(key)} in cache ${JSON.stringify(this.name)}`;
-  }
-
-  #rejectRecursion(key: string): void {
-    if (isInside(this.#client, this.#describe(key))) {
-      throw new DeadlockError(
-        `the loader or writer of ${this.#describe(key)} would wait for itself: ` +
-          "use the source directly, not getOrCompute or writeThrough",
-      );
-    }
-  }
-
-  #produce(
-    native: LeaseHandle,
+  async #getOrCompute(
+    cache: Handle,
     key: string,
+    loader: CacheLoader<T>,
+    signal?: AbortSignal,
+  ): Promise<T | null> {
+    let entry = await call(cache, protocol.cacheGet(encodeKey(key)), this.name, signal);
+    for (;;) {
+      let load = {};
+      try {
+        if (entry !== null) {
+          const value = decodeValue(this.#codec, entry.value);
+          if (entry.stale) {
+            // The core logs a failed refresh.
+            runOutside(() => this.#refresh(cache, key, loader)).catch(() => undefined);
+          }
+          return value;
+        }
+      } catch (error) {
+        load = { undecodable: entry?.value, error: thrown(error) };
+      }
+      const miss = open(cache, protocol.cacheOpenMiss({ key }), this.name);
+      const lease = await tryAcquire(miss, protocol.cacheBeginLoad(load), this.name, signal);
+      if (lease !== null) {
+        return this.#produce(lease, loader, signal);
+      }
+      entry = await call(miss, protocol.cacheLoaded(), this.name);
+    }
+  }
+
+  async #refresh(cache: Handle, key: string, loader: CacheLoader<T>): Promise<void> {
+    const lease = await tryAcquire(
+      cache,
+      protocol.cacheBeginRefresh({ key }),
+      this.name,
+      undefined,
+    );
+    if (lease !== null) {
+      await this.#produce(lease, loader, undefined);
+    }
+  }
+
+  async #produce(
+    native: LeaseHandle,
     loader: CacheLoader<T>,
     signal: AbortSignal | undefined,
   ): Promise<T | null> {
-    return runWithLease(new Lease(this.name, native), { signal }, async (lease) => {
-      try {
-        const load = () => runWithContext(lease, signal, loader);
-        const result = await runInside(this.#client, this.#describe(key), load);
-        const value = encodeValue(this.#codec, result);
-        await call(native.handle(), protocol.cacheStore({ value }), this.name);
-        // Decoding makes a miss return the same as a hit, for example a string for a `Date`.
-        return this.#decode(value === undefined ? null : Uint8Array.from(value));
-      } catch (error) {
-        // The other callers must not fail because this one was aborted.
-        if (signal?.aborted !== true) {
-          const request = protocol.cacheFail({ error: errorText(error) });
-          await call(native.handle(), request).catch(() => undefined);
-        }
-        throw error;
-      }
-    });
+    let result: T | null = null;
+    const encode = (value: T | null | undefined) => {
+      const { bytes, decoded } = encodeValue(this.#codec, value);
+      result = decoded;
+      return bytes;
+    };
+    const lease = new Lease(this.name, native);
+    await runWithLease(lease, { signal }, () => runAndReport(lease, signal, loader, encode));
+    return result;
   }
+}
 
-  #decode(bytes: Uint8Array | null): T | null {
-    return bytes === null ? null : this.#codec.decode(bytes);
+/** How many bound functions each cache has wrapped under each name. */
+const boundFunctions = new Map<string, number>();
+
+/** Tells functions apart in the same way in every process. */
+function identify(cache: string, load: Function, key: Function): protocol.Spec {
+  let source = `${load}${key}`;
+  if (load.name.startsWith("bound ")) {
+    // Neither its code nor its object is visible, so the order of wrapping stands for them.
+    const id = JSON.stringify([cache, load.name]);
+    boundFunctions.set(id, (boundFunctions.get(id) ?? 0) + 1);
+    source += `#${boundFunctions.get(id)}`;
   }
+  return protocol.cacheForFunction({
+    name: load.name.toWellFormed(),
+    source: source.toWellFormed(),
+  });
 }
 
 function encodeKey(key: string): { key: string } {

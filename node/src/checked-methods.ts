@@ -153,8 +153,8 @@ checkMethods(Registration, Lease, { setMetadata: 1 });
 checkMethods(FencingTable, Object, { validate: 3, validateSync: 3 });
 checkMethods(FencingValidator, Object, { validate: 2, remove: 1 });
 
-checkMethods(Job, Object, { stop: 0 });
-checkMethods(RateLimiter, Object, { tryAcquire: 2, acquire: 2 });
+checkMethods(Job, Object, { stop: 0, cancel: 0 });
+checkMethods(RateLimiter, Object, { tryAcquire: 2, decide: 2, acquire: 2, peek: 2, reset: 0 });
 checkMethods(Cache, Object, {
   getOrCompute: 3,
   wrap: 2,

@@ -431,7 +431,15 @@ export class Client extends ClientBase {
     return new DoubleBarrier(this.handle, name, parties);
   }
 
-  /** Returns a handle on a rate limiter that admits `limit` permits per `window`. */
+  /**
+   * Returns a handle on a rate limiter that admits `limit` permits per `window`.
+   *
+   * @param window - A text such as `"1m"`, or milliseconds that are a multiple of 1000.
+   * @example
+   * ```js
+   * console.log(await client.rateLimiter("api:alice", 100, "1m").tryAcquire());
+   * ```
+   */
   rateLimiter(
     name: string,
     limit: number,
@@ -445,10 +453,12 @@ export class Client extends ClientBase {
    * Starts a job, which runs until it is stopped or the client is closed. Each tick starts on at most
    * one process, and runs do not overlap unless one continues after `tick.signal` has aborted.
    *
-   *     const job = client.scheduled("report", { cron: "0 2 * * *" }, (tick) => report(tick));
-   *
-   * A failed run is recorded, causes a process warning, and is not repeated. Throws
-   * `InvalidInputError` for an invalid schedule.
+   * @param callback - Its error is recorded and causes a process warning, and the tick is not repeated.
+   * @throws {@link InvalidInputError} for an invalid schedule.
+   * @example
+   * ```js
+   * await client.scheduled("report", { cron: "0 2 * * *" }, (tick) => console.log(tick)).stop();
+   * ```
    */
   scheduled(name: string, options: JobOptions, callback: JobCallback): Job {
     return new Job(this.handle, name, options, callback);
@@ -456,21 +466,27 @@ export class Client extends ClientBase {
 
   /**
    * Runs `callback`, unless the job is running or has started in the current `period`, which is
-   * counted from the Unix epoch. Use it inside a scheduler that fires on every host, and test the
-   * result, which is null if it did not run. Rejects like `withLock`. A failed run uses up its period.
+   * counted from the Unix epoch. Use it inside a scheduler that fires on every host.
+   *
+   * @returns Whether it ran.
+   * @throws Like `withLock`. A failed run uses up its period.
+   * @example
+   * ```js
+   * await client.runOnce("cleanup", "1h", () => console.log("deleting old rows"));
+   * ```
    */
-  runOnce<T>(name: string, period: Duration, callback: JobCallback<T>): Promise<TryResult<T>>;
-  runOnce<T>(
+  runOnce(name: string, period: Duration, callback: JobCallback): Promise<boolean>;
+  runOnce(
     name: string,
     period: Duration,
     options: RunOnceOptions | undefined,
-    callback: JobCallback<T>,
-  ): Promise<TryResult<T>>;
-  async runOnce<T>(
+    callback: JobCallback,
+  ): Promise<boolean>;
+  async runOnce(
     name: string,
     period: Duration,
-    ...args: ScopeArguments<RunOnceOptions, Tick, T>
-  ): Promise<TryResult<T>> {
+    ...args: ScopeArguments<RunOnceOptions, Tick, unknown>
+  ): Promise<boolean> {
     return runOnce(this.handle, name, period, ...splitArguments(args));
   }
 
@@ -480,12 +496,29 @@ export class Client extends ClientBase {
     return call(this.handle, request, name, requireOptions(options, ABORT_KEYS).signal);
   }
 
-  /** Returns a handle on a shared cache of values of type `T`. */
+  /**
+   * Returns a handle on a shared cache of values of type `T`.
+   *
+   * @throws {@link InvalidInputError} for an invalid name or option.
+   * @example
+   * ```js
+   * await client.cache("users", { ttl: "5m" }).getOrCompute("42", () => "Ada");
+   * ```
+   */
   cache<T = unknown>(name: string, options: CacheOptions<T>): Cache<T> {
     return new Cache(this.handle, name, options);
   }
 
-  /** Defines a saga whose input has the type `I`. Inspecting sagas requires no steps. */
+  /**
+   * Defines a saga whose input has the type `I`.
+   *
+   * @param name - To change the steps, use a new name.
+   * @param steps - Up to 100 steps. Inspecting sagas requires none.
+   * @example
+   * ```js
+   * await client.saga("order", [{ name: "charge", action() {} }]).run("order-42", null);
+   * ```
+   */
   saga<I = unknown>(name: string, steps: readonly SagaStep<I>[], options?: SagaOptions): Saga<I> {
     return new Saga(this.handle, name, steps, options);
   }

@@ -2,7 +2,8 @@
  * The leases under which the caller runs.
  *
  * A closing client lets the work under a lease take further locks, and does not wait for the leases
- * of the code that closes it. The core decides that, from the leases that a message's handle has.
+ * of the code that closes it. A recipe's callback must not wait for its own lock. The core decides
+ * both, from the leases that a message's handle has.
  */
 
 import type { Handle, LeaseHandle } from "./native.js";
@@ -45,13 +46,26 @@ export async function runUnder<T>(lease: LeaseHandle, callback: () => T): Promis
   }
 }
 
+/** Runs background work, for which no enclosing callback waits. */
+export function runOutside<T>(callback: () => T): T {
+  return innermost === undefined ? callback() : innermost.run(undefined, callback);
+}
+
+/** Returns whether the caller runs under `lease`, or undefined if the platform cannot tell. */
+export function isUnder(lease: LeaseHandle): boolean | undefined {
+  let frame = innermost?.getStore();
+  while (frame !== undefined && frame.lease !== lease) {
+    frame = frame.outer;
+  }
+  return innermost && frame !== undefined;
+}
+
 /** Adds the leases of the enclosing callbacks. */
 export function withEnclosingLeases(handle: Handle): Handle {
-  const leases = [];
   for (let frame = innermost?.getStore(); frame !== undefined; frame = frame.outer) {
     if (frame.lease !== undefined) {
-      leases.push(frame.lease);
+      handle = frame.lease.handle().join(handle);
     }
   }
-  return leases.length === 0 ? handle : handle.under(leases);
+  return handle;
 }

@@ -80,7 +80,7 @@ export type {
 } from "./options.js";
 export { Owner } from "./owner.js";
 export { type MetricsRegistry, registerMetrics } from "./prom-client.js";
-export { RateLimiter, type RateLimiterOptions } from "./rate-limiter.js";
+export { type DecideOptions, RateLimiter, type RateLimiterOptions } from "./rate-limiter.js";
 export type {
   Advice,
   AdviceConflict,
@@ -124,8 +124,9 @@ export type {
 } from "./registry.js";
 export type { ReleaseRequestStream, RequestReleaseOptions } from "./release-request.js";
 export type { RetryPolicy } from "./retry.js";
+export { PermanentFailure } from "./outcome.js";
 export { RwLock } from "./rwlock.js";
-export { PermanentFailure, Saga } from "./saga.js";
+export { Saga } from "./saga.js";
 export type { SagaContext, SagaOptions, SagaRetry, SagaStatus, SagaStep } from "./saga.js";
 export type { RunContext, TryResult } from "./scope.js";
 export { Semaphore } from "./semaphore.js";

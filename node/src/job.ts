@@ -1,23 +1,17 @@
 /** Scheduled jobs. */
 
-import { forwardAbort } from "./abort.js";
+import { addAbortCallback, removeAbortCallback } from "./abort.js";
+import { isUnder, runOutside } from "./enclosing.js";
 import { Lease } from "./lease.js";
-import { call, callSync, open, tryAcquire } from "./messages.js";
-import type { Handle } from "./native.js";
+import { callSync, open, tryAcquire } from "./messages.js";
+import type { Handle, LeaseHandle } from "./native.js";
 import type { AbortOptions, Duration } from "./options.js";
+import { runAndReport, thrown } from "./outcome.js";
 import { INSPECT, emitWarning } from "./platform.js";
 import * as protocol from "./protocol.js";
+import { type Callback, type RunContext, runWithLease } from "./scope.js";
 import {
-  errorText,
-  isInside,
-  runInside,
-  runWithContext,
-  runWithLease,
-  untilLost,
-} from "./scope.js";
-import type { Callback, RunContext, TryResult } from "./scope.js";
-import {
-  encodeDuration,
+  encodePeriod,
   encodeTtl,
   optional,
   requireCallback,
@@ -33,7 +27,7 @@ export interface RunOnceOptions extends AbortOptions {
   readonly ttl?: Duration | undefined;
 }
 
-/** The options of `client.scheduled`. Give either `cron` or `every`. The `signal` stops the job. */
+/** The options of `client.scheduled`. Give either `cron` or `every`. The `signal` cancels the job. */
 export interface JobOptions extends RunOnceOptions {
   /** Five fields, six with leading seconds, or an alias such as `@daily`. */
   readonly cron?: string | undefined;
@@ -54,12 +48,20 @@ export interface Tick extends RunContext {
 }
 
 /** A function that runs for a tick. */
-export type JobCallback<T = unknown> = Callback<Tick, T>;
+export type JobCallback = Callback<Tick, unknown>;
 
 const RUN_ONCE_KEYS = ["maxRunTime", "ttl", "signal"];
 const JOB_KEYS = ["cron", "timezone", "every", "missed", "grace", ...RUN_ONCE_KEYS];
 
-/** A running schedule, from `client.scheduled`. It keeps the process alive until it ends. */
+/**
+ * A running schedule, from `client.scheduled`. It keeps the process alive until it ends.
+ *
+ * @example
+ * ```js
+ * const job = client.scheduled("report", { cron: "0 2 * * *" }, (tick) => console.log(tick));
+ * await job.stop();
+ * ```
+ */
 export class Job implements AsyncDisposable {
   /** The job's name, which is also the name of its lock. */
   readonly name: string;
@@ -68,24 +70,44 @@ export class Job implements AsyncDisposable {
    * continue, for example with `UnsupportedError`. A failed run does not reject it.
    */
   readonly done: Promise<void>;
-  readonly #stopped = new AbortController();
+  readonly #handle: Handle;
+  /** The runs in progress, by their leases. */
+  readonly #runs = new Map<LeaseHandle, Promise<unknown>>();
 
   /** @internal */
   constructor(client: Handle, name: string, options: JobOptions, callback: JobCallback) {
     const checked = requireOptions(options, JOB_KEYS);
+    requireCallback(callback);
     this.name = name;
-    this.done = this.#run(openJob(client, name, checked), requireCallback(callback), checked);
+    this.#handle = openJob(client, name, checked);
+    this.done = runOutside(() => this.#runUntilAborted(callback, checked.signal));
   }
 
   /**
-   * Ends the schedule, aborts the `signal` of a run in progress, and waits for `done`.
+   * Ends the schedule, lets a run in progress finish, and waits for `done`.
    *
-   * Inside the job's callback it resolves at once, because the run would wait for itself. In
-   * WebAssembly, which cannot identify the caller, it always does: await `done` to wait for the run.
+   * Inside the job's callback it resolves at once, because the run would wait for itself. In a
+   * browser, which cannot identify the caller, it does so during any run: await `done` instead.
+   *
+   * @example
+   * ```js
+   * const job = client.scheduled("report", { cron: "0 2 * * *" }, console.log);
+   * setTimeout(() => job.cancel(), 20_000).unref(); // gives a run 20 s to finish
+   * await job.stop();
+   * ```
    */
   stop(): Promise<void> {
-    this.#stopped.abort();
-    return isInside(this, this.name) === false ? this.done : Promise.resolve();
+    callSync(this.#handle, protocol.jobStop());
+    const mayBeInside = [...this.#runs.keys()].some((lease) => isUnder(lease) !== false);
+    return mayBeInside ? Promise.resolve() : this.done;
+  }
+
+  /**
+   * Ends the schedule, and aborts the `signal` of a run in progress. The lock stays held until the
+   * callback has ended, which `stop()` or `done` waits for.
+   */
+  cancel(): void {
+    callSync(this.#handle, protocol.jobCancel());
   }
 
   /** Calls `stop()` at the end of an `await using` block. */
@@ -98,82 +120,78 @@ export class Job implements AsyncDisposable {
     return `<Job ${JSON.stringify(this.name)}>`;
   }
 
-  async #run(job: Handle, callback: JobCallback, options: AbortOptions): Promise<void> {
-    const [{ name }, { signal }] = [this, this.#stopped];
-    // Node's own functions wrap the reason in an `AbortError`.
-    const isStop = (error: unknown): boolean =>
-      signal.aborted && (error === signal.reason || Object(error).cause === signal.reason);
-    const warn = (error: unknown): void => {
-      if (!isStop(error)) {
-        const message = `a run of job ${JSON.stringify(name)} failed: ${errorText(error)}`;
-        emitWarning("LEASEHOLD_JOB_FAILED", message);
-      }
-    };
-    const run = (tick: Tick) => runInside(this, name, async () => callback(tick));
-    const stopForwarding = forwardAbort(options.signal, this.#stopped);
+  async #runUntilAborted(callback: JobCallback, signal: AbortSignal | undefined): Promise<void> {
+    const cancel = (): void => this.cancel();
+    if (signal?.aborted) {
+      return cancel();
+    }
+    signal && addAbortCallback(signal, cancel);
     try {
-      for (let native; (native = await tryAcquire(job, protocol.jobNextTick(), name, signal));) {
-        const lease = new Lease(name, native);
-        await untilLost(lease, runTick(lease, native.handle(), signal, run).catch(warn));
-      }
-    } catch (error) {
-      if (!isStop(error)) {
-        throw error;
-      }
+      await this.#run(callback);
     } finally {
-      stopForwarding();
+      signal && removeAbortCallback(signal, cancel);
+    }
+  }
+
+  async #run(callback: JobCallback): Promise<void> {
+    const next = () => tryAcquire(this.#handle, protocol.jobNextTick(), this.name, undefined);
+    for (let native: LeaseHandle | null; (native = await next());) {
+      const lease = new Lease(this.name, native);
+      // The run starts in a later microtask, so that it is registered when the callback calls `stop`.
+      const run = Promise.resolve()
+        .then(() => runTick(lease, undefined, callback))
+        .catch((error) => this.#warn(lease, error))
+        .finally(() => this.#runs.delete(lease.native));
+      this.#runs.set(native, run);
+      // A promise cannot be cancelled, and `maxRunTime` must get the schedule past one that hangs.
+      await Promise.race([run, new Promise((resolve) => lease.onLost(resolve))]);
+    }
+    await Promise.all(this.#runs.values());
+  }
+
+  #warn(lease: Lease, error: unknown): void {
+    if (lease.lostReason !== "shutdown") {
+      const { type_name, message } = thrown(error);
+      const text = `a run of job ${JSON.stringify(this.name)} failed: ${type_name}: ${message}`;
+      emitWarning("LEASEHOLD_JOB_FAILED", text);
     }
   }
 }
 
-export async function runOnce<T>(
+export async function runOnce(
   client: Handle,
   name: string,
   period: Duration,
   options: RunOnceOptions | undefined,
-  callback: JobCallback<T>,
-): Promise<TryResult<T>> {
+  callback: JobCallback,
+): Promise<boolean> {
   const checked = requireOptions(options, RUN_ONCE_KEYS);
-  const job = openJob(client, name, { ...checked, every: period });
+  const job = openJob(client, name, { ...checked, every: period }, "the period");
   const native = await tryAcquire(job, protocol.jobTryTick(), name, checked.signal);
-  if (native === null) {
-    return null;
+  if (native !== null) {
+    await runTick(new Lease(name, native), checked.signal, callback);
   }
-  const value = await runTick(new Lease(name, native), native.handle(), checked.signal, callback);
-  return { value };
+  return native !== null;
 }
 
-function openJob(client: Handle, name: string, options: JobOptions): Handle {
+function openJob(client: Handle, name: string, options: JobOptions, period = "every"): Handle {
   const spec = protocol.openJob({
     name: requireString("the job name", name),
     cron: optional(requireString, "cron", options.cron),
     timezone: optional(requireString, "timezone", options.timezone),
-    every: optional(encodeDuration, "every", options.every),
+    every: optional(encodePeriod, period, options.every),
     missed: optional(requireString, "missed", options.missed),
-    grace: optional(encodeDuration, "grace", options.grace),
-    max_run_time: optional(encodeTtl, "maxRunTime", options.maxRunTime),
+    grace: optional(encodePeriod, "grace", options.grace),
+    max_run_time: optional(encodePeriod, "maxRunTime", options.maxRunTime),
     ttl: optional(encodeTtl, "ttl", options.ttl),
   });
   return open(client, spec, name);
 }
 
-/** Runs `callback`, records its outcome, and releases the tick's lease. */
-function runTick<T>(
-  lease: Lease,
-  tick: Handle,
-  signal: AbortSignal | undefined,
-  callback: JobCallback<T>,
-): Promise<T> {
-  return runWithLease(lease, { signal }, async () => {
-    const scheduledAt = callSync(tick, protocol.jobDescribeTick(), lease.name);
-    let result: T;
-    try {
-      result = await runWithContext(lease, signal, (it) => callback({ ...it, scheduledAt }));
-    } catch (error) {
-      await call(tick, protocol.jobReport({ error: errorText(error) })).catch(() => undefined);
-      throw error;
-    }
-    await call(tick, protocol.jobReport({}), lease.name);
-    return result;
+/** Runs `callback`, reports its outcome, and releases the tick's lease. */
+function runTick(lease: Lease, signal: AbortSignal | undefined, callback: JobCallback) {
+  return runWithLease(lease, { signal }, () => {
+    const scheduledAt = callSync(lease.native.handle(), protocol.jobDescribeTick(), lease.name);
+    return runAndReport(lease, signal, (context) => callback({ ...context, scheduledAt }));
   });
 }

@@ -131,3 +131,13 @@ export class Lock {
     return lease && new Lease(this.name, lease);
   }
 }
+
+// `await client.lock(name)` would otherwise go on without the lock.
+Object.defineProperty(Lock.prototype, "then", {
+  value(): never {
+    throw new TypeError(
+      "awaiting a lock does not acquire it: call acquire() or withLock(); " +
+        "to return it from an async function, wrap it in an object",
+    );
+  },
+});

@@ -15,7 +15,6 @@ export interface Handle {
   lock(name: string, options: Handle, owner: string | undefined, tryOnly: boolean): Operation;
   subscribe(name: string, json: string): Subscription;
   join(other: Handle): Handle;
-  under(enclosing: LeaseHandle[]): Handle;
   traced(tracer: Handle, traceparent: string): Handle;
 }
 

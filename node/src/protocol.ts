@@ -142,6 +142,13 @@ export interface ServiceMetadataInput {
   readonly value: string;
 }
 
+/** An error of the user's code. */
+export interface Thrown {
+  /** The name of its class or type. */
+  readonly type_name: string;
+  readonly message: string;
+}
+
 /** Creates an empty history. */
 export function openAdaptiveTtl(): Spec {
   return { kind: "Spec", name: "OpenAdaptiveTtl", json: "{}" };
@@ -183,6 +190,11 @@ export function cacheOpen(fields: { name: string; ttl: string; absent_ttl?: stri
   return { kind: "Spec", name: "CacheOpen", json: JSON.stringify(fields) };
 }
 
+/** Opens a cache's handle for memoizing one function. It never gets another function's values. */
+export function cacheForFunction(fields: { name: string; source: string }): Spec {
+  return { kind: "Spec", name: "CacheForFunction", json: JSON.stringify(fields) };
+}
+
 /** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
 export function cacheGet(fields: { key: string }): Request<records.CacheEntry | null> {
   return { kind: "Request", name: "CacheGet", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toCacheEntry(v, _bytes)) };
@@ -207,8 +219,8 @@ export function cacheOpenMiss(fields: { key: string }): Spec {
  * Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
  * value, which `CacheLoaded` then returns.
  */
-export function cacheBeginLoad(): Acquisition {
-  return { kind: "Acquisition", name: "CacheBeginLoad", json: "{}" };
+export function cacheBeginLoad(fields: { error?: Thrown | undefined; undecodable?: Uint8Array | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "CacheBeginLoad", json: JSON.stringify({ ...fields, undecodable: fields.undecodable && [0, fields.undecodable.length] }), bytes: fields.undecodable };
 }
 
 /** Returns the value of a miss for which `CacheBeginLoad` has returned no lease. */
@@ -230,22 +242,6 @@ export function cacheBeginRefresh(fields: { key: string }): Acquisition {
  */
 export function cacheBeginWrite(fields: { key: string }): Acquisition {
   return { kind: "Acquisition", name: "CacheBeginWrite", json: JSON.stringify(fields) };
-}
-
-/**
- * Caches the value that was produced under a lease, or its absence. Returns false if the key was
- * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
- */
-export function cacheStore(fields: { value?: Uint8Array | undefined }): Request<boolean> {
-  return { kind: "Request", name: "CacheStore", json: JSON.stringify({ ...fields, value: fields.value && [0, fields.value.length] }), bytes: fields.value, convert: (v, _bytes) => v };
-}
-
-/**
- * Reports that no value was produced under a lease. The client's callers that wait for the load fail
- * too, and the error of a refresh is logged.
- */
-export function cacheFail(fields: { error: string }): Request<void> {
-  return { kind: "Request", name: "CacheFail", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /**
@@ -444,7 +440,7 @@ export function openJob(fields: { name: string; cron?: string | undefined; every
 
 /**
  * Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
- * once the client is closed. An error is permanent.
+ * once the job is stopped or the client is closed. An error is permanent.
  */
 export function jobNextTick(): Acquisition {
   return { kind: "Acquisition", name: "JobNextTick", json: "{}" };
@@ -460,12 +456,14 @@ export function jobDescribeTick(): Request<Date> {
   return { kind: "Request", name: "JobDescribeTick", json: "{}", convert: (v, _bytes) => new Date(v * 1000) };
 }
 
-/**
- * Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
- * lease does not make it fail. A tick that is released without a report is abandoned.
- */
-export function jobReport(fields: { error?: string | undefined }): Request<void> {
-  return { kind: "Request", name: "JobReport", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
+/** Ends a job's schedule, and lets a run in progress finish. It does not contact the store. */
+export function jobStop(): Request<void> {
+  return { kind: "Request", name: "JobStop", json: "{}", convert: (v, _bytes) => void v };
+}
+
+/** Like `JobStop`, but a run in progress is told that its lease is lost. */
+export function jobCancel(): Request<void> {
+  return { kind: "Request", name: "JobCancel", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /** Returns the most recent run of a job, if it has run, through a client or a job. */
@@ -596,7 +594,7 @@ export function getStats(): Request<records.Stats> {
   return { kind: "Request", name: "GetStats", json: "{}", convert: (v, _bytes) => toStats(v, _bytes) };
 }
 
-/** Acquires all locks or none. Their own waits are ignored. */
+/** Acquires all locks or none. The default `wait` is the shortest of their own. */
 export function acquireAll(fields: { locks: readonly LockSpec[]; try_only?: boolean | undefined; wait?: string | undefined }): Acquisition {
   return { kind: "Acquisition", name: "AcquireAll", json: JSON.stringify(fields) };
 }
@@ -609,6 +607,31 @@ export function tryAcquireEach(fields: { locks: readonly LockSpec[] }): Acquisit
 /** Returns one result per requested lock, for the lease of `TryAcquireEach`. */
 export function eachResults(): Request<readonly records.EachResult[]> {
   return { kind: "Request", name: "EachResults", json: "{}", convert: (v, _bytes) => v.map((x: any) => toEachResult(x, _bytes)) };
+}
+
+/** Reports that the function returned, even if its lease was lost or its caller cancelled meanwhile. */
+export function reportValue(fields: { value?: Uint8Array | undefined }): Request<void> {
+  return { kind: "Request", name: "ReportValue", json: JSON.stringify({ ...fields, value: fields.value && [0, fields.value.length] }), bytes: fields.value, convert: (v, _bytes) => void v };
+}
+
+/** Reports that the function failed. */
+export function reportError(fields: { error: Thrown; permanent: boolean }): Request<void> {
+  return { kind: "Request", name: "ReportError", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
+}
+
+/** Reports that the function returned a value that cannot be encoded. */
+export function reportUnencodable(fields: { error: Thrown }): Request<void> {
+  return { kind: "Request", name: "ReportUnencodable", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
+}
+
+/** Reports that a stored value that the function needs cannot be decoded. */
+export function reportUndecodable(fields: { error: Thrown }): Request<void> {
+  return { kind: "Request", name: "ReportUndecodable", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
+}
+
+/** Reports that the function ended early, because its caller was cancelled or its lease was lost. */
+export function reportCancelled(): Request<void> {
+  return { kind: "Request", name: "ReportCancelled", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
@@ -627,6 +650,16 @@ export function rateLimiterTryAcquire(fields: { weight: number }): Request<recor
  */
 export function rateLimiterAcquire(fields: { weight: number; wait?: string | undefined }): Request<records.RateDecision> {
   return { kind: "Request", name: "RateLimiterAcquire", json: JSON.stringify(fields), convert: (v, _bytes) => toRateDecision(v, _bytes) };
+}
+
+/** Returns whether `weight` permits are available, without taking any. */
+export function rateLimiterPeek(fields: { weight: number }): Request<records.RateDecision> {
+  return { kind: "Request", name: "RateLimiterPeek", json: JSON.stringify(fields), convert: (v, _bytes) => toRateDecision(v, _bytes) };
+}
+
+/** Frees all permits of a rate limiter. */
+export function rateLimiterReset(): Request<void> {
+  return { kind: "Request", name: "RateLimiterReset", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /** Registers an instance of a service, and always returns a lease. Releasing it deregisters. */
@@ -684,7 +717,7 @@ export function openSaga(fields: { name: string; steps: readonly SagaStepSpec[];
  * Starts a saga through its definition, and always returns the lease of its run. If the id exists,
  * it waits until no other process runs that saga, and continues it.
  */
-export function startSaga(fields: { id: string; input: Uint8Array; locks: readonly SagaStepLocks[] }): Acquisition {
+export function startSaga(fields: { id: string; locks: readonly SagaStepLocks[]; input?: Uint8Array | undefined }): Acquisition {
   return { kind: "Acquisition", name: "StartSaga", json: JSON.stringify({ ...fields, input: fields.input && [0, fields.input.length] }), bytes: fields.input };
 }
 
@@ -711,17 +744,19 @@ export function listSagas(): Request<readonly records.SagaStatus[]> {
   return { kind: "Request", name: "ListSagas", json: "{}", convert: (v, _bytes) => v.map((x: any) => toSagaStatus(x, _bytes)) };
 }
 
-/**
- * Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
- * and drive each run that it returns.
- */
-export function listUnfinishedSagas(): Request<readonly string[]> {
-  return { kind: "Request", name: "ListUnfinishedSagas", json: "{}", convert: (v, _bytes) => v.map((x: any) => x) };
+/** Opens one pass over the unfinished sagas of a definition. */
+export function openSagaRecovery(): Spec {
+  return { kind: "Spec", name: "OpenSagaRecovery", json: "{}" };
+}
+
+/** Takes over the next saga of a recovery. Returns the lease of its run, or no lease after the last. */
+export function nextRecoveredSaga(): Acquisition {
+  return { kind: "Acquisition", name: "NextRecoveredSaga", json: "{}" };
 }
 
 /**
  * Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
- * previous task must have been released. The last parts of the lease are the context's `locks`.
+ * previous task's function must have ended, and its lease must have been released. The last parts of the lease are the context's `locks`.
  * 
  * The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
  * error: release it and request the next task, which fails if the run cannot continue.
@@ -730,24 +765,17 @@ export function nextSagaTask(): Acquisition {
   return { kind: "Acquisition", name: "NextSagaTask", json: "{}" };
 }
 
-/** Returns the status of a run's saga, without contacting the store. */
-export function getSagaRunStatus(): Request<records.SagaStatus> {
-  return { kind: "Request", name: "GetSagaRunStatus", json: "{}", convert: (v, _bytes) => toSagaStatus(v, _bytes) };
+/**
+ * Returns the status of a run that has no more tasks, without contacting the store. It is absent only
+ * if a recovery has skipped the saga.
+ */
+export function getSagaOutcome(): Request<records.SagaStatus | null> {
+  return { kind: "Request", name: "GetSagaOutcome", json: "{}", convert: (v, _bytes) => (v === null ? null : toSagaStatus(v, _bytes)) };
 }
 
 /** Describes a task, without contacting the store. */
 export function describeSagaTask(): Request<records.SagaContext> {
   return { kind: "Request", name: "DescribeSagaTask", json: "{}", convert: (v, _bytes) => toSagaContext(v, _bytes) };
-}
-
-/** Reports that a task succeeded. It is ignored if the task's lease was lost. */
-export function completeSagaTask(fields: { result?: Uint8Array | undefined }): Request<void> {
-  return { kind: "Request", name: "CompleteSagaTask", json: JSON.stringify({ ...fields, result: fields.result && [0, fields.result.length] }), bytes: fields.result, convert: (v, _bytes) => void v };
-}
-
-/** Reports that a task failed. It is ignored if the task's lease was lost. */
-export function failSagaTask(fields: { error: string; permanent?: boolean | undefined }): Request<void> {
-  return { kind: "Request", name: "FailSagaTask", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Creates a tracer. */
@@ -1117,7 +1145,7 @@ export function toSagaContext(v: any, _bytes: Uint8Array): records.SagaContext {
     idempotencyKey: v.idempotency_key,
     actionKey: v.action_key,
     fencingToken: v.fencing_token,
-    input: new Uint8Array(_bytes.subarray(...v.input)),
+    input: (v.input === null ? null : new Uint8Array(_bytes.subarray(...v.input))),
     results: v.results.map((x: any) => toSagaStepResult(x, _bytes)),
     locks: v.locks.map((x: any) => toSagaLock(x, _bytes)),
   };
@@ -1140,7 +1168,7 @@ export function toSagaStatus(v: any, _bytes: Uint8Array): records.SagaStatus {
     state: toSagaState(v.state, _bytes),
     step: v.step,
     attempts: v.attempts,
-    input: new Uint8Array(_bytes.subarray(...v.input)),
+    input: (v.input === null ? null : new Uint8Array(_bytes.subarray(...v.input))),
     results: v.results.map((x: any) => toSagaStepResult(x, _bytes)),
     failedStep: v.failed_step,
     cause: v.cause,
@@ -1151,7 +1179,7 @@ export function toSagaStatus(v: any, _bytes: Uint8Array): records.SagaStatus {
 export function toSagaStepResult(v: any, _bytes: Uint8Array): records.SagaStepResult {
   return {
     step: v.step,
-    value: new Uint8Array(_bytes.subarray(...v.value)),
+    value: (v.value === null ? null : new Uint8Array(_bytes.subarray(...v.value))),
   };
 }
 

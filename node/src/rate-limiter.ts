@@ -9,6 +9,7 @@ import * as protocol from "./protocol.js";
 import type { RateDecision } from "./records.js";
 import {
   encodeDuration,
+  encodePeriod,
   optional,
   requireBoolean,
   requireOptions,
@@ -26,9 +27,23 @@ export interface RateLimiterOptions {
   readonly failOpen?: boolean | undefined;
 }
 
+/** The options of `limiter.decide`. */
+export interface DecideOptions extends AbortOptions {
+  /** Takes no permits. Default false. */
+  readonly peek?: boolean | undefined;
+}
+
 const KEYS = ["algorithm", "burst", "failOpen"];
 
-/** A limit that all clients of a store share, from `client.rateLimiter(name, limit, window)`. */
+/**
+ * A limit that all clients of a store share, from `client.rateLimiter(name, limit, window)`.
+ *
+ * @example
+ * ```js
+ * const limiter = client.rateLimiter("api:alice", 100, "1m");
+ * if (!(await limiter.tryAcquire())) console.log("too many requests");
+ * ```
+ */
 export class RateLimiter {
   /** The limiter's name. */
   readonly name: string;
@@ -46,7 +61,7 @@ export class RateLimiter {
     const spec = protocol.openRateLimiter({
       name: requireString("the limiter name", name),
       limit: requirePositive("limit", limit),
-      window: encodeDuration("window", window),
+      window: encodePeriod("window", window),
       algorithm: optional(requireString, "algorithm", algorithm),
       burst: optional(requirePositive, "burst", burst),
       fail_open: optional(requireBoolean, "failOpen", failOpen),
@@ -56,19 +71,43 @@ export class RateLimiter {
   }
 
   /**
-   * Takes `weight` permits if all are available. Test `.allowed` in the result, because a denied
-   * decision is also truthy. Rejects with `InvalidInputError` if the weight could never be allowed,
-   * or with any store error.
+   * Takes `weight` permits if all are available, and returns whether it has.
+   *
+   * @param weight - From 1 to the limit, or to a token bucket's burst.
+   * @throws {@link InvalidInputError} if the weight could never be allowed.
+   * @throws {@link StoreUnavailableError} in an outage, unless the limiter fails open.
    */
-  async tryAcquire(weight = 1, options?: AbortOptions): Promise<RateDecision> {
-    const { signal } = requireOptions(options, ABORT_KEYS);
-    const request = protocol.rateLimiterTryAcquire({ weight: requirePositive("weight", weight) });
+  async tryAcquire(weight = 1, options?: AbortOptions): Promise<boolean> {
+    return (await this.decide(weight, requireOptions(options, ABORT_KEYS))).allowed;
+  }
+
+  /**
+   * Like `tryAcquire`, but also returns the remaining permits and when to retry.
+   *
+   * @example
+   * ```js
+   * const limiter = client.rateLimiter("api:alice", 100, "1m");
+   * const { allowed, retryAfter } = await limiter.decide();
+   * ```
+   */
+  async decide(weight = 1, options?: DecideOptions): Promise<RateDecision> {
+    const { peek, signal } = requireOptions(options, ["peek", "signal"]);
+    const fields = { weight: requirePositive("weight", weight) };
+    const request = optional(requireBoolean, "peek", peek)
+      ? protocol.rateLimiterPeek(fields)
+      : protocol.rateLimiterTryAcquire(fields);
     return call(this.#handle, request, this.name, signal);
   }
 
   /**
-   * Waits until it has taken `weight` permits. Rejects like `tryAcquire`, and with
-   * `LockTimeoutError` as soon as they cannot be available within the `wait`.
+   * Waits until it has taken `weight` permits. Rejects like `tryAcquire`.
+   *
+   * @throws {@link LockTimeoutError} as soon as they cannot be available within the `wait`.
+   * @example
+   * ```js
+   * const limiter = client.rateLimiter("api:alice", 100, "1m");
+   * await limiter.acquire(10, { wait: "5s" });
+   * ```
    */
   async acquire(weight = 1, options?: WaitOptions): Promise<RateDecision> {
     const { wait, signal } = requireOptions(options, WAIT_KEYS);
@@ -77,6 +116,17 @@ export class RateLimiter {
       wait: optional(encodeDuration, "wait", wait),
     });
     return call(this.#handle, request, this.name, signal);
+  }
+
+  /** Like `tryAcquire`, but takes nothing. For the details, call `decide` with `peek: true`. */
+  async peek(weight = 1, options?: AbortOptions): Promise<boolean> {
+    return (await this.decide(weight, { ...requireOptions(options, ABORT_KEYS), peek: true }))
+      .allowed;
+  }
+
+  /** Frees all permits, for example after a successful login. It never fails open. */
+  async reset(): Promise<void> {
+    await call(this.#handle, protocol.rateLimiterReset(), this.name);
   }
 
   /** @internal */

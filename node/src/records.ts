@@ -234,7 +234,7 @@ export interface JobRun {
   readonly finishedAt: Date | null;
   /** Whether the run is in progress, or how it ended. */
   readonly status: JobStatus;
-  /** The first 1,024 bytes of a failed run's error. */
+  /** The type of a failed run's error. Its text is only logged, because it may contain secrets. */
   readonly error: string | null;
   /** The fencing token of the run's lease. */
   readonly fencingToken: number;
@@ -252,6 +252,8 @@ export type JobStatus =
   | "failed"
   /** The run reached the maximum run time. */
   | "timed_out"
+  /** The run was cancelled, or its client was closed before it had finished. */
+  | "cancelled"
   /** The run's lease ended without an outcome, for example because its process crashed. */
   | "abandoned";
 
@@ -461,7 +463,7 @@ export interface MetricSeries {
 
 /** A rate limiter's response to a request for permits. */
 export interface RateDecision {
-  /** Whether the permits were taken. A denied request takes none. */
+  /** Whether the permits were available. A denied request takes none. */
   readonly allowed: boolean;
   /** How many permits are available after this request. */
   readonly remaining: number;
@@ -532,8 +534,8 @@ export interface SagaContext {
   readonly actionKey: string;
   /** Greater than the tokens of all earlier attempts in this saga, unless the store issues none. */
   readonly fencingToken: number | null;
-  /** The saga's input. */
-  readonly input: Uint8Array;
+  /** The saga's input, if it has one. */
+  readonly input: Uint8Array | null;
   /**
    * The results of the actions that succeeded, in order. The step that failed has none, but is
    * compensated too.
@@ -574,8 +576,8 @@ export interface SagaStatus {
   readonly step: string | null;
   /** The number of attempts of that action or compensation so far. */
   readonly attempts: number;
-  /** The input with which it was started. */
-  readonly input: Uint8Array;
+  /** The input with which it was started, if it has one. */
+  readonly input: Uint8Array | null;
   /** The results of the actions that succeeded, in order. */
   readonly results: readonly SagaStepResult[];
   /** The step whose action failed, which caused the compensation. */
@@ -590,8 +592,8 @@ export interface SagaStatus {
 export interface SagaStepResult {
   /** The step's name. */
   readonly step: string;
-  /** What its action returned. */
-  readonly value: Uint8Array;
+  /** What its action returned, unless that was nothing. */
+  readonly value: Uint8Array | null;
 }
 
 /** A live instance of a service. */

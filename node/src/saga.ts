@@ -1,19 +1,20 @@
 /** Sagas. */
 
-import { throwIfAborted } from "./abort.js";
-import { type Codec, encodeValue, requireCodec } from "./codec.js";
+import { type Codec, decodeValue, encodeValue, requireCodec } from "./codec.js";
 import { Lease } from "./lease.js";
 import { acquire, call, callSync, open, tryAcquire } from "./messages.js";
 import { MultiLease } from "./multi-lock.js";
 import type { Handle, LeaseHandle } from "./native.js";
 import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
+import { reportFailure, runAndReport, thrown } from "./outcome.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type * as records from "./records.js";
 import { runUnder } from "./enclosing.js";
-import { type Callback, type RunContext, errorText, runWithContext, untilLost } from "./scope.js";
+import type { Callback, RunContext } from "./scope.js";
 import {
   encodeDuration,
+  encodePeriod,
   encodeTtl,
   optional,
   requireBoolean,
@@ -24,11 +25,6 @@ import {
   requireUint32,
   typeError,
 } from "./validate.js";
-
-/** Throw this from an action or a compensation to skip its remaining attempts. */
-export class PermanentFailure extends Error {
-  override readonly name = "PermanentFailure";
-}
 
 /** How often an action or a compensation is attempted. The delay doubles after each attempt. */
 export interface SagaRetry {
@@ -52,7 +48,10 @@ export interface SagaStep<I = unknown> {
   readonly locks?: readonly string[] | ((input: I) => readonly string[]) | undefined;
   /** Releases the locks after the action, instead of at the end of the saga. Default false. */
   readonly releaseEarly?: boolean | undefined;
-  /** When an attempt's `signal` aborts, and the saga stops waiting for it. Default 60 s. */
+  /**
+   * When an attempt's `signal` aborts. Default 60 s. The saga still waits for the callback to end. An
+   * action that then returns instead of throwing is compensated, and is not repeated.
+   */
   readonly timeout?: Duration | undefined;
   /** How long an attempt waits for its locks. Default 60 s. */
   readonly lockWait?: Duration | undefined;
@@ -68,7 +67,7 @@ export interface SagaOptions {
   readonly ttl?: Duration | undefined;
   /** How long a completed or compensated saga is kept. Default 24 hours. */
   readonly retention?: Duration | undefined;
-  /** Encodes the input and the results. An empty encoding means null. Default: JSON in UTF-8. */
+  /** Encodes the input and the results. Default: JSON in UTF-8. */
   readonly codec?: Codec<unknown> | undefined;
 }
 
@@ -84,7 +83,7 @@ export interface SagaValues<I> {
 export interface SagaContext<I = unknown>
   extends Omit<records.SagaContext, "input" | "results">, SagaValues<I>, RunContext<MultiLease> {}
 
-/** A snapshot of one saga. */
+/** A snapshot of one saga. If its values cannot be decoded, reading them throws the codec's error. */
 export interface SagaStatus<I = unknown>
   extends Omit<records.SagaStatus, "input" | "results">, SagaValues<I> {}
 
@@ -94,6 +93,12 @@ export interface SagaStatus<I = unknown>
  * A step's failure is reported in the returned status. A call that runs steps rejects with
  * `InvalidInputError`, `LockLostError`, a store error or the reason of its `signal`. A saga that had
  * started can then be resumed.
+ *
+ * @example
+ * ```js
+ * const orders = client.saga("order", [{ name: "charge", action() {}, compensate() {} }]);
+ * const { state } = await orders.run("order-42", { item: "sku:7" });
+ * ```
  */
 export class Saga<I = unknown> {
   /** The definition's name. */
@@ -112,7 +117,7 @@ export class Saga<I = unknown> {
       name: requireString("the saga name", name),
       steps: steps.map(encodeStep),
       ttl: optional(encodeTtl, "ttl", ttl),
-      retention: optional(encodeDuration, "retention", retention),
+      retention: optional(encodePeriod, "retention", retention),
     });
     this.#codec = requireCodec(codec);
     this.#handle = open(client, spec, name);
@@ -122,19 +127,30 @@ export class Saga<I = unknown> {
 
   /**
    * Runs a saga until it is completed, compensated or failed. If `id` exists, it continues that
-   * saga or returns its outcome, and ignores `input`.
+   * saga or returns its outcome.
+   *
+   * @param id - 1 to 256 bytes.
+   * @param input - What every step receives. Encoded, it and the results have at most 32 KiB.
+   * @throws {@link InvalidInputError} if the id exists with another input or other steps, or has
+   * values that the codec cannot decode.
+   * @throws {@link LockLostError} if this process has lost the right to run the saga.
+   * @example
+   * ```js
+   * const orders = client.saga("order", [{ name: "charge", action() {} }]);
+   * const status = await orders.run("order-42", { item: "sku:7" });
+   * ```
    */
   async run(id: string, input: I, options?: AbortOptions): Promise<SagaStatus<I>> {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const message = protocol.startSaga({
       ...encodeId(id),
-      input: encodeValue(this.#codec, input) ?? new Uint8Array(),
+      input: encodeValue(this.#codec, input).bytes,
       locks: this.#steps.map(({ name, locks = [] }) => ({
         step: name,
         names: requireStrings("locks", typeof locks === "function" ? locks(input) : locks),
       })),
     });
-    return this.#drive(await acquire(this.#handle, message, this.name, signal), signal);
+    return (await this.#drive(await acquire(this.#handle, message, this.name, signal), signal))!;
   }
 
   /** Continues a saga that was interrupted. Returns null if another caller is running it. */
@@ -153,14 +169,21 @@ export class Saga<I = unknown> {
   async retry(id: string, options?: AbortOptions): Promise<SagaStatus<I>> {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const run = await acquire(this.#handle, protocol.retrySaga(encodeId(id)), this.name, signal);
-    return this.#drive(run, signal);
+    return (await this.#drive(run, signal))!;
   }
 
-  /** Resumes each unfinished saga that is not being run. Call it at startup and periodically. */
+  /**
+   * Resumes each unfinished saga that is not being run. Call it at startup and periodically.
+   *
+   * @returns The sagas that it has finished. One that cannot be continued is logged and skipped.
+   */
   async recover(options?: AbortOptions): Promise<SagaStatus<I>[]> {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    const recovery = open(this.#handle, protocol.openSagaRecovery(), this.name);
+    const next = () => tryAcquire(recovery, protocol.nextRecoveredSaga(), this.name, signal);
     const statuses = [];
-    for (const id of await this.#call(protocol.listUnfinishedSagas(), options)) {
-      statuses.push(await this.resume(id, options));
+    for (let run; (run = await next());) {
+      statuses.push(await this.#drive(run, signal));
     }
     return statuses.filter((status) => status !== null);
   }
@@ -168,12 +191,12 @@ export class Saga<I = unknown> {
   /** Returns the status of a saga, or null if it does not exist or has expired. */
   async status(id: string, options?: AbortOptions): Promise<SagaStatus<I> | null> {
     const status = await this.#call(protocol.getSagaStatus(encodeId(id)), options);
-    return status && this.#decode(status);
+    return status && this.#status(status);
   }
 
   /** Returns all sagas of this name that are still kept, sorted by id. */
   async list(options?: AbortOptions): Promise<SagaStatus<I>[]> {
-    return (await this.#call(protocol.listSagas(), options)).map((it) => this.#decode(it));
+    return (await this.#call(protocol.listSagas(), options)).map((it) => this.#status(it));
   }
 
   /** @internal */
@@ -181,65 +204,66 @@ export class Saga<I = unknown> {
     return `<Saga ${JSON.stringify(this.name)}>`;
   }
 
-  async #drive(native: LeaseHandle, signal: AbortSignal | undefined): Promise<SagaStatus<I>> {
-    const [lease, run] = [new Lease(this.name, native), native.handle()];
+  /** Returns null only for a saga that a recovery has skipped. */
+  async #drive(native: LeaseHandle, signal: AbortSignal | undefined) {
+    const lease = new Lease(this.name, native);
+    const next = () => tryAcquire(native.handle(), protocol.nextSagaTask(), this.name, signal);
     try {
-      for (let task; (task = await tryAcquire(run, protocol.nextSagaTask(), this.name, signal));) {
+      for (let task; (task = await next());) {
         const leases = new MultiLease(task);
-        try {
-          await this.#attempt(leases, task.handle(), signal);
-        } finally {
-          await leases.release().catch(() => undefined);
-        }
+        // The next request fails if the run cannot continue.
+        await runUnder(task, () => this.#attempt(leases, signal)).catch(() => undefined);
+        await leases.release().catch(() => undefined);
       }
-      return this.#decode(callSync(run, protocol.getSagaRunStatus(), this.name));
+      const outcome = callSync(native.handle(), protocol.getSagaOutcome(), this.name);
+      return outcome && this.#status(outcome);
     } finally {
       await lease.release().catch(() => undefined);
     }
   }
 
-  async #attempt(leases: MultiLease, task: Handle, signal: AbortSignal | undefined): Promise<void> {
-    const details = this.#decode(callSync(task, protocol.describeSagaTask(), this.name));
-    const step = this.#steps.find(({ name }) => name === details.step)!;
-    const callback = details.isCompensation ? step.compensate! : step.action;
-    let report: protocol.Request<void>;
-    let returned = false;
+  async #attempt(leases: MultiLease, signal: AbortSignal | undefined): Promise<void> {
+    const details = callSync(leases.native.handle(), protocol.describeSagaTask(), this.name);
+    let values: SagaValues<I>;
     try {
-      const work = runUnder(leases.native, () =>
-        runWithContext(leases, signal, (context) => callback({ ...details, ...context })),
-      );
-      const value = await untilLost(leases, work);
-      if (leases.lostReason === "shutdown") {
-        // A closed client has left the locks held, and releasing them would free them.
-        await work.catch(() => undefined);
-      }
-      if (!leases.isHeld) {
-        return;
-      }
-      returned = true;
-      const result = details.isCompensation ? undefined : encodeValue(this.#codec, value);
-      report = protocol.completeSagaTask({ result });
+      values = this.#decode(details);
     } catch (error) {
-      // The caller's abort is not a failure of the step.
-      throwIfAborted(signal);
-      // Repeating an action does not help if its result cannot be encoded.
-      const permanent = returned || error instanceof PermanentFailure;
-      report = protocol.failSagaTask({ error: errorText(error), permanent });
+      return reportFailure(leases, protocol.reportUndecodable({ error: thrown(error) }), error);
     }
-    await call(task, report, this.name);
+    const step = this.#steps.find(({ name }) => name === details.step)!;
+    const run = (context: RunContext<MultiLease>) =>
+      step[details.isCompensation ? "compensate" : "action"]!({
+        ...details,
+        ...values,
+        ...context,
+      });
+    const encode = (value: unknown) => encodeValue(this.#codec, value).bytes;
+    return runAndReport(leases, signal, run, details.isCompensation ? undefined : encode);
   }
 
   #call<T>(request: protocol.Request<T>, options: AbortOptions | undefined): Promise<T> {
     return call(this.#handle, request, this.name, requireOptions(options, ABORT_KEYS).signal);
   }
 
-  #decode<R extends records.SagaStatus | records.SagaContext>(
-    record: R,
-  ): Omit<R, "input" | "results"> & SagaValues<I> {
-    const decode = (bytes: Uint8Array) => (bytes.length === 0 ? null : this.#codec.decode(bytes));
-    const { input, results, ...rest } = record;
-    const entries = results.map(({ step, value }) => [step, decode(value)]);
-    return { ...rest, input: decode(input) as I, results: Object.fromEntries(entries) };
+  /** One unreadable saga must not fail a listing. */
+  #status(record: records.SagaStatus): SagaStatus<I> {
+    try {
+      return { ...record, ...this.#decode(record) };
+    } catch (error) {
+      const unreadable = {
+        enumerable: false,
+        get() {
+          throw error;
+        },
+      };
+      const status = { ...record } as unknown as SagaStatus<I>;
+      return Object.defineProperties(status, { input: unreadable, results: unreadable });
+    }
+  }
+
+  #decode({ input, results }: records.SagaStatus | records.SagaContext): SagaValues<I> {
+    const entries = results.map(({ step, value }) => [step, decodeValue(this.#codec, value)]);
+    return { input: decodeValue(this.#codec, input) as I, results: Object.fromEntries(entries) };
   }
 }
 
@@ -263,7 +287,7 @@ function encodeStep<I>(step: SagaStep<I>): protocol.SagaStepSpec {
     has_compensation: compensate !== undefined && Boolean(requireCallback(compensate)),
     release_early: optional(requireBoolean, "releaseEarly", step.releaseEarly),
     timeout: optional(encodeTtl, "timeout", step.timeout),
-    lock_wait: optional(encodeDuration, "lockWait", step.lockWait),
+    lock_wait: optional(encodeTtl, "lockWait", step.lockWait),
     retry: encodeRetry(step.retry),
     compensation_retry: encodeRetry(step.compensationRetry),
   };

@@ -7,7 +7,6 @@ import { LockLostError } from "./errors.js";
 import type { LeaseBase } from "./lease-base.js";
 import type { Lease } from "./lease.js";
 import type { AbortOptions } from "./options.js";
-import { createContextStorage, formatValue } from "./platform.js";
 import { requireCallback, requireFinished, typeError } from "./validate.js";
 
 /** A function that runs under a lease of type `L`. */
@@ -89,52 +88,10 @@ export async function runWithContext<L extends LeaseBase, T>(
   const controller = new AbortController();
   const links = [lease.signal, signal].map((source) => forwardAbort(source, controller));
   try {
-    return requireFinished(await callback({ lease, signal: controller.signal }));
+    return await callback({ lease, signal: controller.signal });
   } finally {
     links.forEach((unlink) => unlink());
   }
-}
-
-/** One entry for each enclosing callback. A task's context can outlive those callbacks. */
-const callers = createContextStorage<readonly { owner: object; key: string; running: boolean }[]>();
-
-/** Runs `callback`, in which `isInside(owner, key)` is true until it settles. */
-export async function runInside<T>(
-  owner: object,
-  key: string,
-  callback: () => Promise<T>,
-): Promise<T> {
-  const caller = { owner, key, running: true };
-  const enclosing = callers?.getStore()?.filter((it) => it.running) ?? [];
-  try {
-    return await (callers?.run([...enclosing, caller], callback) ?? callback());
-  } finally {
-    caller.running = false;
-  }
-}
-
-/** Runs background work, for which no enclosing callback waits. */
-export function runOutside<T>(callback: () => Promise<T>): Promise<T> {
-  return callers?.run([], callback) ?? callback();
-}
-
-/** Returns whether the caller is inside `runInside`, or undefined if that is unknown. */
-export function isInside(owner: object, key: string): boolean | undefined {
-  const found = callers
-    ?.getStore()
-    ?.some((it) => it.running && it.owner === owner && it.key === key);
-  return callers && found === true;
-}
-
-/** Waits for `work`, but not beyond the loss of `lease`, because a promise cannot be cancelled. */
-export function untilLost(lease: LeaseBase, work: Promise<unknown>): Promise<unknown> {
-  return Promise.race([work, new Promise((resolve) => lease.onLost(resolve))]);
-}
-
-/** Describes what a callback threw, for the store or a log. */
-export function errorText(error: unknown): string {
-  const isText = error instanceof Error || typeof error === "string";
-  return (isText ? String(error) : formatValue(error)).toWellFormed();
 }
 
 /**

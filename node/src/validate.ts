@@ -68,6 +68,20 @@ export function encodeTtl(what: string, value: Duration): string {
   return encodeDuration(what, value);
 }
 
+/**
+ * Encodes a window, a period or a cache's ttl. Most libraries take those in seconds, and 60 or 3600
+ * would be valid milliseconds.
+ */
+export function encodePeriod(what: string, value: Duration): string {
+  if (typeof value === "number" && value > 0 && value < Infinity && value % 1000 !== 0) {
+    throw new InvalidInputError(
+      `${what} is ${value}: a number means milliseconds, and must be a multiple of 1000; ` +
+        `write "${value}s" for seconds, or "${value}ms" if you mean milliseconds`,
+    );
+  }
+  return encodeDuration(what, value);
+}
+
 /** Also rejects lone surrogates, which have no UTF-8 encoding. */
 export function requireString(what: string, value: string): string {
   if (typeof value !== "string") {

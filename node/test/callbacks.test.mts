@@ -18,16 +18,15 @@ import type { Codec, Job, Tick } from "leasehold";
 
 import { TEST_TIMEOUT, eventually, waitForAbort } from "./helpers.mjs";
 
-const never = new Promise<never>(() => {});
-
-test("stopping a job aborts its run, and waits for it", async () => {
+test("stop waits for a run that was cancelled", async () => {
   await using client = connect("memory://");
   let tick: Tick | undefined;
   const job = client.scheduled("j", { every: "1s" }, (it) => waitForAbort((tick = it).signal));
   await eventually(() => tick !== undefined, "the job runs");
+  job.cancel();
   await job.stop();
   const run = await client.lastRun("j");
-  assert.deepEqual([run?.status, run?.scheduledAt], ["succeeded", tick?.scheduledAt]);
+  assert.deepEqual([run?.status, run?.scheduledAt], ["cancelled", tick?.scheduledAt]);
   assert.equal(await client.isLocked("j"), false);
 });
 
@@ -57,10 +56,16 @@ test("a schedule continues after a run that hangs, and warns of one that fails",
   await using client = connect("memory://");
   const warning = once(process, "warning");
   let runs = 0;
-  await using _job = client.scheduled("j", { every: "1s", maxRunTime: "200ms" }, () =>
-    ++runs === 1 ? never : Promise.reject(new Error("disk full")),
+  let end = (): void => {};
+  const hang = new Promise<void>((resolve) => (end = resolve));
+  const job = client.scheduled("j", { every: "1s", maxRunTime: "200ms" }, () =>
+    ++runs === 1 ? hang : Promise.reject(new Error("disk full")),
   );
   assert.match((await warning)[0].message, /job "j" failed: Error: disk full/);
+  const stopped = job.stop();
+  assert.equal(await Promise.race([stopped, sleep(100, "waiting")]), "waiting");
+  end();
+  await stopped;
 });
 
 test("aborting a load aborts the loader, and lets the next caller load", async () => {
@@ -118,10 +123,13 @@ test("a wrapped function is cached by key, as JSON unless there is a codec", asy
   await using client = connect("memory://");
   const json = client.cache("c", { ttl: "1h" });
   let calls = 0;
-  const load = json.wrap((id: number) => ({ id, call: ++calls, at: new Date(0) }), String);
-  const first = { id: 7, call: 1, at: "1970-01-01T00:00:00.000Z" };
+  const load = json.wrap((id: number) => ({ id, call: ++calls, at: undefined }), String);
+  const first = { id: 7, call: 1 };
   assert.deepEqual(await Promise.all([load(7), load(7)]), [first, first]);
   assert.deepEqual(await load(8), { ...first, id: 8, call: 2 });
+  assert.equal(await json.wrap((id: number) => -id, String)(8), -8);
+  const [user, order] = ["user ", "order "].map((it) => json.wrap(it.concat.bind(it), String));
+  assert.deepEqual([await user?.("1"), await order?.("1")], ["user 1", "order 1"]);
 
   const codec: Codec<Uint8Array> = { encode: (it) => it, decode: (it) => it };
   const bytes = client.cache("c", { ttl: "1h", codec });
@@ -129,22 +137,60 @@ test("a wrapped function is cached by key, as JSON unless there is a codec", asy
   await bytes.set("absent", null);
   const values = await Promise.all(["text", "absent", "missing"].map((key) => json.get(key)));
   assert.deepEqual(values, ["é", null, undefined]);
+
+  await bytes.set("id", new TextEncoder().encode('["1234567890123456789", 1234567890123456800]'));
+  assert.deepEqual(await json.get("id"), ["1234567890123456789", 1234567890123456800]);
+  await bytes.set("id", new TextEncoder().encode("[1234567890123456789]"));
+  await assert.rejects(json.get("id"), RangeError);
 });
 
-test("a step that times out is aborted and retried, even if it ignores its signal", async () => {
+test("a value that would change in JSON is rejected", async () => {
   await using client = connect("memory://");
-  const signals: AbortSignal[] = [];
+  const cache = client.cache("c", { ttl: "1h" });
+  const values = [new Map(), [new Date()], { a: NaN }, [undefined], new (class User {})(), () => 0];
+  for (const value of [...values, Promise.resolve(1), undefined]) {
+    await assert.rejects(cache.set("k", value), TypeError);
+  }
+  await assert.rejects(
+    cache.getOrCompute("k", () => new Set()),
+    /instance of Set/,
+  );
+  assert.equal(await cache.get("k"), undefined);
+});
+
+test("a period that looks like seconds is rejected", async () => {
+  await using client = connect("memory://");
+  const expected = { name: "InvalidInputError", message: /write "3600s"/ };
+  assert.throws(() => client.rateLimiter("r", 5, 3600), expected);
+  assert.throws(() => client.scheduled("j", { every: 3600 }, () => {}), expected);
+  assert.throws(() => client.cache("c", { ttl: 3600 }), expected);
+  await assert.rejects(
+    client.runOnce("j", 3600, () => {}),
+    expected,
+  );
+});
+
+test("a step that throws at its timeout is retried", async () => {
+  await using client = connect("memory://");
   const status = await client
     .saga("s", [
       {
         name: "a",
-        timeout: "200ms",
-        retry: { maxAttempts: 100, maxDelay: 100 },
-        action: ({ signal }) => (signals.push(signal) === 1 ? never : "done"),
+        timeout: "1s",
+        action: ({ attempt, signal }) => (attempt === 1 ? sleep(60_000, "", { signal }) : "done"),
       },
     ])
     .run("x", null);
-  assert.deepEqual([status.results, signals[0]?.aborted], [{ a: "done" }, true]);
+  assert.deepEqual(status.results, { a: "done" });
+});
+
+test("an unreadable saga is listed", async () => {
+  await using client = connect("memory://");
+  const codec: Codec<unknown> = { encode: () => Uint8Array.of(123), decode: () => "" };
+  await client.saga("s", [{ name: "a", action() {} }], { codec }).run("x", "");
+  const [status] = await client.saga("s", []).list();
+  assert.equal(status?.state, "completed");
+  assert.throws(() => status?.input, SyntaxError);
 });
 
 test("an aborted saga is recovered with its input and results", async () => {

@@ -20,6 +20,7 @@ const stores = { main: { url: "memory://" } };
 
 const MISTAKES: readonly [string, (client: Client) => unknown, RegExp][] = [
   ["options for lock", (c) => untyped(c).lock("a", { wait: 1 }), /belong to acquire/],
+  ["an awaited lock", async (c) => await untyped(c.lock("a")), /does not acquire/],
   ["a callback for lock", (c) => untyped(c).lock("a", work), /such as withLock/],
   ["a callback for acquire", (c) => untyped(c).acquire("a", {}, work), /argument 3 is a function/],
   ["options for a semaphore", (c) => untyped(c).semaphore("a", 1, {}), /argument 3/],

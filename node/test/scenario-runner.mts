@@ -77,6 +77,7 @@ export interface Step {
   readonly batched?: boolean;
   readonly period?: number;
   readonly cron?: string;
+  readonly function?: string;
   readonly algorithm?: RateLimiterOptions["algorithm"];
   readonly expect?: string | boolean | number | readonly string[];
 }

@@ -106,12 +106,12 @@ for (const failOpen of [false, true]) {
     const cache = client.cache("pages", { ttl: "1h", failOpen });
     const limiter = client.rateLimiter("api", 1, "1h", { failOpen });
     await limiter.tryAcquire();
-    assert.equal((await limiter.tryAcquire()).allowed, false);
+    assert.equal(await limiter.tryAcquire(), false);
     store.setOutage(true);
     const clock = setInterval(() => store.advance("100ms"), 1);
     const results = await Promise.all([
       cache.getOrCompute("a", () => "loaded").catch((error) => error.code),
-      limiter.tryAcquire().then(
+      limiter.decide().then(
         ({ allowed }) => allowed,
         (error) => error.code,
       ),

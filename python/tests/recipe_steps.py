@@ -2,17 +2,37 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
 from leasehold import Client, PermanentFailure, SagaContext, SagaStep, ServiceInstance, Tick
+from leasehold.codec import JsonCodec
 
 Step = dict[str, Any]
 
 
 class Failed(Exception):
     """The error of a function that a step makes fail."""
+
+
+class StepCodec(JsonCodec):
+    def __init__(self, step: Step) -> None:
+        self.function = step.get("function")
+        self.allowed = 1 if step["do"] == "saga" else 0
+
+    def encode(self, value: Any, /) -> bytes:
+        if self.function == "unencodable" and value == "new":
+            raise Failed(value)
+        return super().encode(value)
+
+    def decode(self, data: bytes, /) -> Any:
+        if self.function == "undecodable" and data == b'"old"':
+            self.allowed -= 1
+            if self.allowed < 0:
+                raise Failed(data)
+        return super().decode(data)
 
 
 def produce(step: Step) -> Any:
@@ -25,15 +45,24 @@ def rate(client: Client, step: Step) -> object:
     limiter = client.rate_limiter(
         step["lock"], step["capacity"], step["period"] / 1000, algorithm=step.get("algorithm")
     )
+    if step["do"] == "reset":
+        limiter.reset()
+        return "ok"
     if "wait" in step:
         return limiter.acquire(step["count"], wait=step["wait"] / 1000).remaining
-    decision = limiter.try_acquire(step["count"])
+    decision = (limiter.peek if step["do"] == "peek" else limiter.try_acquire)(step["count"])
     return decision.remaining if decision.allowed else "denied"
 
 
 def run_once(client: Client, step: Step) -> object:
+    def function(_: Tick) -> object:
+        if step.get("function") == "takes_own_lock":
+            with client.lock("other"), client.lock(step["lock"]):
+                pass
+        return produce(step)
+
     try:
-        ran = client.run_once(step["lock"], step["period"] / 1000, lambda _: produce(step))
+        ran = client.run_once(step["lock"], step["period"] / 1000, function)
     except Failed:
         return "failed"
     return "ran" if ran else "skipped"
@@ -51,8 +80,12 @@ def schedule(client: Client, step: Step) -> object:
     @client.scheduled(step["lock"], cron=step.get("cron"), every=every)
     def job(tick: Tick) -> None:
         ticks.append(tick.scheduled_at)
-        if len(ticks) == step["count"]:
+        if len(ticks) == step["count"] and step.get("function") == "cancels":
+            job.cancel()
+            tick.lease.lost.wait()
+        elif len(ticks) == step["count"]:
             job.stop()
+            time.sleep(0.05)
         produce(step)
 
     job.run()
@@ -61,10 +94,11 @@ def schedule(client: Client, step: Step) -> object:
 
 
 def cached(client: Client, step: Step) -> object:
-    cache = client.cache(step["lock"], ttl="1h")
+    cache = client.cache(step["lock"], ttl="1h", codec=StepCodec(step))
     method = cache.get_or_compute if step["do"] == "cached" else cache.write_through
+    is_recursive = step.get("function") == "takes_own_lock"
     try:
-        value = method("k", lambda: produce(step))
+        value = method("k", lambda: method("k", int) if is_recursive else produce(step))
     except Failed:
         return "failed"
     return "absent" if value is None else value
@@ -77,18 +111,29 @@ def invalidate(client: Client, step: Step) -> object:
 
 def saga(client: Client, step: Step) -> object:
     calls: list[str] = []
+    function = step.get("function")
 
-    def act(context: SagaContext) -> None:
+    def act(context: SagaContext) -> object:
         calls.append(context.step)
         if context.step == step.get("note"):
             raise PermanentFailure(context.step)
+        if function == "takes_own_lock":
+            client.lock(context.step).acquire()
+        elif function == "late":
+            context.leases.lost.wait()
+            time.sleep(0.05)
+        return "new"
 
     def undo(context: SagaContext) -> None:
         calls.append(f"undo {context.step}")
 
-    steps = [SagaStep(name, act, compensate=undo, locks=[name]) for name in step["locks"]]
-    status = client.saga(step["lock"], steps).run(step["who"])
-    return [*calls, status.state]
+    timeout = 2 if function == "late" else None
+    steps = [
+        SagaStep(it, act, compensate=undo, locks=[it], timeout=timeout) for it in step["locks"]
+    ]
+    sagas = client.saga(step["lock"], steps, codec=StepCodec(step))
+    statuses = sagas.recover() if step["do"] == "recover" else [sagas.run(step["who"], "old")]
+    return [*calls, *(status.state for status in statuses)]
 
 
 def describe_instances(instances: list[ServiceInstance]) -> list[str]:
@@ -97,6 +142,8 @@ def describe_instances(instances: list[ServiceInstance]) -> list[str]:
 
 RECIPE_STEPS: dict[str, Callable[[Client, Step], object]] = {
     "rate": rate,
+    "peek": rate,
+    "reset": rate,
     "run_once": run_once,
     "last_run": last_run,
     "schedule": schedule,
@@ -104,5 +151,6 @@ RECIPE_STEPS: dict[str, Callable[[Client, Step], object]] = {
     "write_through": cached,
     "invalidate": invalidate,
     "saga": saga,
+    "recover": saga,
     "instances": lambda client, step: describe_instances(client.service(step["lock"]).instances()),
 }

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from datetime import datetime
 from decimal import Decimal
 from typing import Any
@@ -44,12 +46,12 @@ async def constant(value: object) -> object:
     return value
 
 
-def test_cancelling_a_job_abandons_its_run(client: Client) -> None:
+def test_cancelling_its_task_cancels_a_run(client: Client) -> None:
     hang = Hang()
     asyncio.run(hang.cancel(client.scheduled("j", every=1)(hang).run_async()))
     wait_until_free(client, "j")
     run = client.last_run("j")
-    assert run is not None and run.status == "abandoned"
+    assert run is not None and run.status == "cancelled"
 
 
 def test_max_run_time_cancels_a_run_and_the_schedule_continues(client: Client) -> None:
@@ -86,6 +88,53 @@ def test_stop_and_close_end_a_waiting_job(client: Client, caplog: pytest.LogCapt
     yearly.run()
 
 
+def test_stop_async_lets_a_run_finish(client: Client) -> None:
+    async def main() -> None:
+        started = asyncio.Event()
+
+        @client.scheduled("j", every=0.05)
+        async def job(_: Tick) -> None:
+            # A run does not wait for itself.
+            await asyncio.gather(job.stop_async())
+            started.set()
+            await asyncio.sleep(0.2)
+
+        job.start()
+        await asyncio.wait_for(started.wait(), TIMEOUT)
+        await job.stop_async()
+
+    asyncio.run(main())
+    run = client.last_run("j")
+    assert run is not None and run.status == "succeeded"
+
+
+def test_an_exit_or_a_stray_cancellation_ends_only_its_run(client: Client) -> None:
+    def runs(name: str, status: str) -> float:
+        series = f'leasehold_job_runs_total{{job_name="{name}",status="{status}"}} '
+        return float(client.metrics_text().partition(series)[2].partition("\n")[0] or 0)
+
+    async def awaits_a_cancelled_task(_: Tick) -> None:
+        helper = asyncio.create_task(Hang()())
+        helper.cancel()
+        await helper
+
+    async def main() -> None:
+        jobs = [
+            client.scheduled("zero", every=0.05)(lambda _: sys.exit(0)).start(),
+            client.scheduled("one", every=0.05)(lambda _: sys.exit(1)).start(),
+            client.scheduled("stray", every=0.05)(awaits_a_cancelled_task).start(),
+            client.scheduled("own", every=0.05)(
+                lambda tick: asyncio.run(awaits_a_cancelled_task(tick))
+            ).start(),
+        ]
+        expected = [("zero", "succeeded"), *((it, "failed") for it in ("one", "stray", "own"))]
+        await asyncio.to_thread(eventually, lambda: all(runs(*it) > 1 for it in expected), "runs")
+        for job in jobs:
+            await job.stop_async()
+
+    asyncio.run(main())
+
+
 def test_a_job_that_is_never_started_warns(client: Client) -> None:
     with pytest.warns(RuntimeWarning, match="job 'j' was never started"):
         client.scheduled("j", every=1)(print)
@@ -101,7 +150,7 @@ def test_run_once_async_raises_and_records_the_error(client: Client) -> None:
     with pytest.raises(OSError, match="disk full"):
         asyncio.run(client.run_once_async("j", "30d", fail))
     run = client.last_run("j")
-    assert run is not None and run.error == "OSError: disk full"
+    assert run is not None and run.error == "OSError"
 
 
 def test_a_def_runs_in_a_thread_and_keeps_its_lease_if_cancelled(client: Client) -> None:
@@ -130,7 +179,7 @@ def test_a_def_runs_in_a_thread_and_keeps_its_lease_if_cancelled(client: Client)
 def test_a_loader_cannot_wait_for_its_own_key(client: Client) -> None:
     cache, same = (client.cache("c", ttl="1h", wait=20) for _ in range(2))
     for method in (same.get_or_compute, same.write_through):
-        with pytest.raises(leasehold.Deadlock, match="key 'k' in cache 'c'"):
+        with pytest.raises(leasehold.Deadlock, match="loader or writer"):
             cache.get_or_compute("k", functools.partial(method, "k", int))
     assert cache.write_through("k", lambda: same.get_or_compute("other", int)) == 0
 
@@ -151,11 +200,14 @@ def test_a_task_that_outlives_a_loader_can_use_its_key(client: Client) -> None:
     asyncio.run(main())
 
 
-def test_a_miss_returns_the_decoded_value(client: Client) -> None:
+@pytest.mark.parametrize("value", [{1: "a"}, [(1, 2)], {1, 2}, datetime.max])
+def test_a_value_that_would_change_in_json_is_rejected(client: Client, value: object) -> None:
     cache = client.cache("c", ttl="1h")
-    value: object = {1: (1, 2)}
-    assert cache.get_or_compute("a", lambda: value) == {"1": [1, 2]}
-    assert asyncio.run(cache.write_through_async("b", lambda: constant(value))) == {"1": [1, 2]}
+    with pytest.raises(TypeError, match="JSON"):
+        cache.get_or_compute("k", lambda: value)
+    with pytest.raises(TypeError, match="JSON"):
+        cache.set("k", value)
+    assert cache.get("k", "miss") == "miss"
 
 
 def test_a_cancelled_loader_is_replaced(client: Client) -> None:
@@ -174,11 +226,13 @@ def test_a_stale_value_is_refreshed_in_a_thread(
 ) -> None:
     cache = client.cache("c", ttl=0.05, stale_while_revalidate="1h")
     started, finish = threading.Event(), threading.Event()
+    tenant = ContextVar[str]("tenant")
+    tenant.set("new")
 
     def load() -> str:
         started.set()
         assert finish.wait(TIMEOUT)
-        return "new"
+        return tenant.get()
 
     cache.set("k", "old")
     eventually(lambda: cache.get_or_compute("k", load) == "old" and started.is_set(), "a refresh")
@@ -220,8 +274,29 @@ def test_cached_decorates_both_kinds_of_function(client: Client) -> None:
     async def negate(number: int) -> int:
         return -number
 
-    assert [square(2), square(number=2), asyncio.run(negate(2))] == [4, 4, 4]
-    assert (asyncio.run(negate(3)), square(3), calls) == (-3, -3, [2])
+    assert [square(2), square(number=2), asyncio.run(negate(2))] == [4, 4, -2]
+    assert (asyncio.run(negate(3)), square(3), calls) == (-3, 9, [2, 3])
+
+
+def test_functions_with_one_name_get_their_own_results(client: Client) -> None:
+    def reader(table: str) -> Callable[[str], str]:
+        return lambda key: f"{table} {key}"
+
+    cached = client.cache("c", ttl="1h").cached(str)
+    for create in reader, lambda table: functools.partial("{} {}".format, table):
+        users, orders = cached(create("user")), cached(create("order"))
+        assert [users("1"), orders("1")] == ["user 1", "order 1"]
+
+
+def test_an_action_with_a_lazy_result_is_not_repeated(client: Client) -> None:
+    calls: list[int] = []
+
+    def act(context: SagaContext) -> object:
+        calls.append(context.attempt)
+        return (call for call in calls)
+
+    assert client.saga("s", [SagaStep("a", act)]).run("x").state == "compensated"
+    assert calls == [1]
 
 
 def test_codecs(client: Client) -> None:
@@ -258,10 +333,37 @@ def test_a_step_timeout_cancels_the_action(client: Client) -> None:
     assert (status.state, status.results["b"]) == ("completed", [{"account": "l"}, 1, "l"])
 
 
-def test_a_blocking_step_ignores_a_late_result(client: Client) -> None:
-    step = SagaStep("a", lambda it: it.leases.lost.wait(), timeout=0.05, retry={"max_attempts": 1})
-    status = client.saga("s", [step]).run("x")
-    assert (status.state, status.results) == ("compensated", {})
+def test_a_def_that_outlasts_a_cancellation_is_not_repeated(client: Client) -> None:
+    started, finish = threading.Event(), threading.Event()
+
+    def act(_: SagaContext) -> bool:
+        started.set()
+        return finish.wait(TIMEOUT)
+
+    saga = client.saga("s", [SagaStep("a", act)])
+
+    async def main() -> None:
+        task = asyncio.create_task(saga.run_async("x"))
+        assert await asyncio.to_thread(started.wait, TIMEOUT)
+        task.cancel()
+        finish.set()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+    asyncio.run(main())
+    assert [status.results for status in saga.list()] == [{"a": True}]
+
+
+def test_an_unreadable_saga_is_listed(client: Client) -> None:
+    class Bytes:
+        encode = decode = staticmethod(bytes)
+
+    client.saga("s", [SagaStep("a", lambda _: b"")], codec=Bytes()).run("x", b"{")
+    assert client.saga("s", codec=Bytes()).list()[0].results == {"a": b""}
+    (status,) = client.saga("s").list()
+    assert status.state == "completed"
+    with pytest.raises(ValueError, match="Expecting"):
+        _ = status.input
 
 
 def test_a_cancelled_saga_is_recovered(client: Client) -> None:

@@ -134,6 +134,27 @@ impl Language {
         }
         Ok(command)
     }
+
+    /// Returns the command that continues a saga of `steps` steps at `url`, up to the step `last`. See
+    /// `contenders/relay.py`.
+    ///
+    /// # Errors
+    /// If the language is unavailable, has no such program or does not support the store.
+    pub fn relay(self, url: &str, steps: usize, last: usize) -> Result<Command, String> {
+        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("contenders");
+        let program = match self {
+            Self::Python => scripts.join("relay.py"),
+            Self::Node => scripts.join("relay.mjs"),
+            Self::Wasm if url.starts_with("redis:") => scripts.join("relay.mjs"),
+            Self::Kotlin => "contenders.relay.RelayKt".into(),
+            Self::Swift => swift_program("test-relay"),
+            Self::Rust | Self::Cli | Self::Wasm => return Err("it has no relay".to_owned()),
+        };
+        let mut command = self.runner()?.command(program);
+        command.args([url, &steps.to_string(), &last.to_string(), self.name()]);
+        command.args((self == Self::Wasm).then_some("--wasm"));
+        Ok(command)
+    }
 }
 
 fn python() -> Result<Runner, String> {

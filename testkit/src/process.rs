@@ -108,7 +108,9 @@ impl Process {
     /// If the child has exited.
     pub fn send_line(&mut self, line: &str) {
         let stdin = self.stdin.as_mut().expect("stdin is open");
-        writeln!(stdin, "{line}").and_then(|()| stdin.flush()).expect("write to the child's stdin");
+        if let Err(error) = writeln!(stdin, "{line}").and_then(|()| stdin.flush()) {
+            panic!("cannot write to {}: {error}; status: {:?}", self.label, self.child.try_wait());
+        }
     }
 
     /// Kills the child (SIGKILL) and waits for it to exit.

@@ -65,12 +65,16 @@ pub(crate) fn records(model: &Model) -> String {
 
 /// A data class would compare a byte array by identity.
 fn equality(Definition { name, fields, .. }: &Definition) -> String {
-    if !fields.iter().any(|field| matches!(field.of, Type::Bytes)) {
+    let as_list = |of: &Type| match of {
+        Type::Bytes => ".asList()",
+        Type::Optional(of) if matches!(**of, Type::Bytes) => "?.asList()",
+        _ => "",
+    };
+    if fields.iter().all(|field| as_list(&field.of).is_empty()) {
         return String::new();
     }
-    let values = join(fields, ", ", |Field { name, of, .. }| {
-        name.to_lower_camel_case() + if matches!(of, Type::Bytes) { ".asList()" } else { "" }
-    });
+    let values =
+        join(fields, ", ", |Field { name, of, .. }| name.to_lower_camel_case() + as_list(of));
     format!(
         " {{\n    private fun values() = listOf({values})\n\n    \
          override fun equals(other: Any?): Boolean = other is {name} && values() == other.values()\n\n    \

@@ -56,9 +56,20 @@ export function bindContext<F>(callback: F): F {
   return callback;
 }
 
-export function createContextStorage<T>():
-  { run<R>(value: T, callback: () => R): R; getStore(): T | undefined } | undefined {
-  return undefined;
+interface ContextStorage<T> {
+  run<R>(value: T, callback: () => R): R;
+  getStore(): T | undefined;
+}
+
+interface AsyncHooks {
+  AsyncLocalStorage: new <T>() => ContextStorage<T>;
+}
+
+/** Returns an `AsyncLocalStorage`, if the runtime has Node's. An import would fail in a browser. */
+export function createContextStorage<T>(): ContextStorage<T> | undefined {
+  const host = globalThis as { process?: { getBuiltinModule?(id: string): unknown } };
+  const hooks = host.process?.getBuiltinModule?.("node:async_hooks") as AsyncHooks | undefined;
+  return hooks && new hooks.AsyncLocalStorage<T>();
 }
 
 export function yieldToEventLoop(): Promise<void> {

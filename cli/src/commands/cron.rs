@@ -70,7 +70,7 @@ const AFTER_HELP: &str = "\
 JSON output of --status:
   name      the job name
   last_run  null if the job has never run, or:
-    status         running, succeeded, failed, timed_out or abandoned
+    status         running, succeeded, failed, timed_out, cancelled or abandoned
     error          why the run failed, otherwise null
     scheduled_at, started_at, finished_at
                    RFC 3339, by the clock of the run's host; finished_at may be null

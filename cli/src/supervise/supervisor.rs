@@ -113,9 +113,9 @@ pub(crate) fn run(config: RunConfig) -> Result<Exit, Failure> {
                 acquired = acquire(&config, retry_forever) => acquired?,
             };
             let outcome = run_program(&config, &acquired, acquired_at, &mut signals).await;
-            if let Err(failure) = &outcome {
+            if outcome.is_err() {
                 if let Some(tick) = acquired.tick() {
-                    tick.report(Some(failure.message())).await;
+                    tick.report(Some("the program could not be run")).await;
                 }
                 acquired.lease().release().await;
             }

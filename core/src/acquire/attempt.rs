@@ -98,8 +98,14 @@ impl Attempt {
         self.acquirer.context.admit(&self.scope, owner)
     }
 
+    /// Returns an error if the caller is a recipe's callback that holds lock `name`.
+    pub(super) fn reject_own_lock(&self, name: &Name) -> Result<()> {
+        self.scope.reject_own_lock(self, name)
+    }
+
     /// Acquires the lock. Returns `None` if it is busy and the request does not wait.
     pub(super) async fn acquire(&self, spec: &LockSpec) -> Result<Option<Lease>> {
+        self.reject_own_lock(&spec.name)?;
         let env = &self.runtime.env;
         let deadline = spec.options.wait.until(env);
         if spec.options.on_unavailable == OnUnavailable::Wait || !self.breaker.is_open() {

@@ -60,6 +60,7 @@ impl Attempt {
         wait: WaitTimeout,
     ) -> Result<Option<Vec<Lease>>> {
         reject_cohorts(&specs)?;
+        specs.iter().try_for_each(|spec| self.reject_own_lock(&spec.name))?;
         let sorted: Vec<_> = order.iter().map(|index| specs[*index].clone()).collect();
         let budget = Budget { wait, deadline: wait.until(&self.runtime.env) };
         let owner = sorted.iter().find_map(|spec| spec.options.owner);

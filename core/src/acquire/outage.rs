@@ -123,7 +123,7 @@ impl Attempt {
         let backend = Arc::new(MemoryStore::new(Arc::default(), runtime.env.clock()));
         let store = Arc::new(QueueStore::new(backend, &runtime.env));
         let (retry, monitor) = (self.retry_policy, Arc::clone(&self.monitor));
-        let context = Arc::new(ClientContext::new(runtime, store, language, retry, monitor));
+        let context = Arc::new(ClientContext::new(runtime, store, None, language, retry, monitor));
         let listener: Weak<ClientContext> = Arc::downgrade(&context);
         context.store.subscribe(listener);
         Arc::new(Acquirer::new(context, DEFAULT_DEADLOCK_SEARCH_DEPTH))

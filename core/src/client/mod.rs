@@ -209,6 +209,12 @@ impl Client {
         Arc::clone(&self.shared.defaults)
     }
 
+    /// Returns the time of the client's clock if it belongs to a test store.
+    pub(crate) fn test_store_time(&self) -> Option<crate::sys::Timestamp> {
+        let env = &self.shared.runtime.as_ref()?.env;
+        env.skips_time().then(|| env.timestamp())
+    }
+
     pub(crate) fn tracer(&self) -> Option<&Arc<dyn Tracer>> {
         self.shared.tracer.as_ref()
     }
@@ -450,9 +456,12 @@ impl Client {
         };
         let (language, monitor) = (self.shared.language.clone(), self.shared.monitor.get()?);
         let (url, listener) = (self.url().map(StoreUrl::to_string), Arc::clone(&monitor));
+        // Each client of `memory://` has a store of its own.
+        let shared_url = url.as_deref().filter(|url| !url.starts_with("memory:")).map(Arc::from);
         store.availability().on_change(move |is_up| listener.store_changed(url.as_deref(), is_up));
+        let retry = self.shared.retry;
         let context =
-            Arc::new(ClientContext::new(runtime, store, language, self.shared.retry, monitor));
+            Arc::new(ClientContext::new(runtime, store, shared_url, language, retry, monitor));
         Ok(Arc::new(Acquirer::new(context, self.shared.deadlock_search_depth)))
     }
 }

@@ -20,6 +20,8 @@ use crate::{Error, LostReason, Name, Result, RetryPolicy};
 pub(crate) struct ClientContext {
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) store: Arc<dyn Store>,
+    /// The store's URL, if other clients with that URL have the same locks.
+    pub(crate) store_url: Option<Arc<str>>,
     pub(crate) process: ProcessInfo,
     pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) reentrancy: ReentrancyTable,
@@ -36,6 +38,7 @@ impl ClientContext {
     pub(crate) fn new(
         runtime: Arc<Runtime>,
         store: Arc<dyn Store>,
+        store_url: Option<Arc<str>>,
         language: String,
         retry_policy: RetryPolicy,
         monitor: Arc<Monitor>,
@@ -55,6 +58,7 @@ impl ClientContext {
             extensions: Mutex::default(),
             runtime,
             store,
+            store_url,
         }
     }
 

@@ -1,7 +1,7 @@
 //! The leases under which a future runs.
 //!
 //! A closing client uses them to tell running work from new work, and to leave out its caller's own
-//! leases when it waits.
+//! leases when it waits. They also show that a recipe's callback would wait for itself.
 
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -10,8 +10,9 @@ use std::task::{Context, Poll};
 
 use pin_project_lite::pin_project;
 
-use super::Lease;
-use crate::watchdog::LeaseState;
+use super::{ClientContext, Lease};
+use crate::watchdog::{Callback, LeaseState};
+use crate::{Error, Name, Result};
 
 thread_local! {
     /// The scope of the future that this thread is polling.
@@ -29,10 +30,12 @@ impl Scope {
         CURRENT.try_with(|current| current.borrow().clone()).unwrap_or_default()
     }
 
-    /// Returns this scope with `leases` added. Leases that a forked child has inherited are ignored.
+    /// Returns this scope with `leases` added, except those that were released or that a forked child
+    /// has inherited.
     #[must_use]
     pub fn with<'a>(&self, leases: impl IntoIterator<Item = &'a Lease>) -> Self {
-        let added = leases.into_iter().filter(|lease| !lease.inner.forked()).map(Lease::state);
+        let is_open = |lease: &&Lease| !lease.inner.forked() && !lease.is_released();
+        let added = leases.into_iter().filter(is_open).map(Lease::state);
         let all: Vec<_> = self.leases().iter().cloned().chain(added.cloned()).collect();
         Self((!all.is_empty()).then(|| all.into()))
     }
@@ -44,6 +47,25 @@ impl Scope {
 
     pub(crate) fn leases(&self) -> &[Arc<LeaseState>] {
         self.0.as_deref().unwrap_or_default()
+    }
+
+    /// Fails if the caller is a recipe's callback that runs under lock `name` of `client`'s store.
+    ///
+    /// Other leases are not checked, because a task that a holder has started can wait for its lock.
+    pub(crate) fn reject_own_lock(&self, client: &ClientContext, name: &Name) -> Result<()> {
+        for lease in self.leases().iter().map(LeaseState::or_keeper) {
+            let Some(Callback { role, store_url }) = lease.holder.callback.get() else { continue };
+            let is_same_store = Arc::ptr_eq(lease.store(), &client.store)
+                || (store_url.is_some() && *store_url == client.store_url);
+            if is_same_store && lease.lease_ref().name == *name && lease.is_held() {
+                let cycle = format!(
+                    "the {role} that requests it already holds it, and would wait for itself: \
+                     do the work without acquiring it again"
+                );
+                return Err(Error::deadlock(name, vec![cycle]));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -103,6 +125,12 @@ impl Lease {
     pub async fn scope<T>(&self, work: impl Future<Output = T>) -> T {
         self.set_scoped();
         Scope::current().with([self]).run(work).await
+    }
+
+    /// Declares that a recipe runs a user's function, the `role`, under this lease.
+    pub(crate) fn set_callback(&self, role: &'static str) {
+        let store_url = self.inner.context.store_url.clone();
+        let _ = self.state().holder.callback.set(Callback { role, store_url });
     }
 
     /// Declares that the work under this lease runs in a [`Scope`] that contains it. Otherwise a

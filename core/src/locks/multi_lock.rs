@@ -42,11 +42,16 @@ impl MultiLock {
     pub const MAX_LOCKS: usize = 1000;
 
     pub(crate) fn new(client: Client, locks: Vec<Lock>) -> Self {
-        Self { client, locks, wait: WaitTimeout::Unbounded }
+        let limit = |wait: &WaitTimeout| match *wait {
+            WaitTimeout::NoWait => Duration::ZERO,
+            WaitTimeout::After(limit) => limit,
+            WaitTimeout::Unbounded => Duration::MAX,
+        };
+        let shortest = locks.iter().map(|lock| lock.options().wait).min_by_key(limit);
+        Self { client, locks, wait: shortest.unwrap_or(WaitTimeout::Unbounded) }
     }
 
-    /// Sets how long to wait for all locks in total. Default: forever. A `wait` that was set on an
-    /// individual lock is ignored.
+    /// Sets how long to wait for all locks in total. Default: the shortest `wait` of the locks.
     pub fn wait(mut self, limit: Duration) -> Self {
         self.wait = if limit.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(limit) };
         self

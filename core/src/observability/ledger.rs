@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::MetricsOptions;
 use super::counters::{Counters, Outcome, Sample};
+use super::jobs::Jobs;
 use super::options::{MAX_GROUPS, OTHER_GROUP};
 use crate::Name;
 use crate::sys::BootTime;
@@ -24,6 +25,7 @@ pub(super) struct Ledger {
     /// The leases that are held and the calls that are in progress, by id.
     pub(super) active: HashMap<u64, Active>,
     pub(super) outages: u64,
+    pub(super) jobs: Jobs,
     next_id: u64,
 }
 

@@ -3,6 +3,7 @@
 use super::Monitor;
 use super::counters::{Counters, FAILURE_REASONS};
 use super::histogram::{BOUNDS, Histogram};
+use super::jobs::{self, Jobs};
 use super::ledger::{Active, Group, Ledger, NameEntry};
 use crate::LostReason;
 use crate::sys::BootTime;
@@ -102,13 +103,16 @@ impl Metrics {
 
     pub(super) fn collect(monitor: &Monitor) -> Self {
         let now = monitor.env.now();
-        let read = |ledger: &mut Ledger| (rows(ledger, now), ledger.outages, memory(ledger));
-        let Some((rows, outages, memory)) = monitor.with_ledger(read) else {
+        let read = |ledger: &mut Ledger| {
+            (rows(ledger, now), ledger.jobs.clone(), ledger.outages, memory(ledger))
+        };
+        let Some((rows, jobs, outages, memory)) = monitor.with_ledger(read) else {
             return Self::default();
         };
         let mut builder = Builder { monitor, families: Vec::new() };
         builder.add_groups(&rows);
         builder.add_reasons(&rows);
+        builder.add_jobs(&jobs);
         let help = "Times that the store became unavailable.";
         builder.family("leasehold_outages", help, MetricKind::Counter);
         builder.series(&[], outages as f64, &[]);
@@ -187,6 +191,27 @@ impl Builder<'_> {
             for (reason, count) in losses.filter(|(reason, _)| *reason != LostReason::Forked) {
                 let labels = [("group", &*group.label), ("reason", reason.code())];
                 self.series(&labels, count as f64, &[]);
+            }
+        }
+    }
+
+    fn add_jobs(&mut self, jobs: &Jobs) {
+        self.family("leasehold_job_runs", "Runs of a job that have ended.", MetricKind::Counter);
+        for (name, job) in jobs {
+            for (status, count) in jobs::STATUSES.into_iter().zip(job.runs) {
+                self.series(&[("job_name", name), ("status", status)], count as f64, &[]);
+            }
+        }
+        let help = "Ticks of a job that no process ran.";
+        self.family("leasehold_job_missed_ticks", help, MetricKind::Counter);
+        for (name, job) in jobs {
+            self.series(&[("job_name", name)], job.missed_ticks as f64, &[]);
+        }
+        let help = "Unix time at which this client's last successful run of a job ended.";
+        self.family("leasehold_job_last_success_timestamp_seconds", help, MetricKind::Gauge);
+        for (name, job) in jobs {
+            if let Some(time) = job.last_success {
+                self.series(&[("job_name", name)], time.as_secs_f64(), &[]);
             }
         }
     }

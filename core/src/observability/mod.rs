@@ -18,6 +18,7 @@ mod exposition;
 #[cfg(feature = "native")]
 mod file;
 mod histogram;
+mod jobs;
 mod ledger;
 mod metrics;
 mod monitor;

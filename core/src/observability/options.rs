@@ -16,7 +16,7 @@ pub(super) const MAX_GROUPS: usize = 50;
 const MAX_DERIVED_GROUP_BYTES: usize = 64;
 const MIN_REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// The labels that the metrics have already.
-const RESERVED_LABELS: [&str; 3] = ["group", "reason", "le"];
+const RESERVED_LABELS: [&str; 5] = ["group", "reason", "le", "job_name", "status"];
 
 /// Options for a client's metrics and statistics.
 #[derive(Clone, PartialEq, Eq, Debug, Setters)]

@@ -43,7 +43,9 @@ pub use job::{Job, JobRun, JobStatus, MissedTicks, Schedule, Tick};
 pub use rate_limiter::RateLimiter;
 pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
-pub use saga::{Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask};
+pub use saga::{
+    Saga, SagaFailure, SagaRecovery, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask,
+};
 
 pub use crate::store::{RateAlgorithm, RateDecision};
 

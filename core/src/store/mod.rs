@@ -62,7 +62,7 @@ pub use kv::{KvChange, KvEntry, KvStore, WatchResponse};
 pub(crate) use net::{TlsOptions, TlsVerify};
 pub(crate) use open::OpenContext;
 use open::ParsedUrl;
-pub use rate_limit::{RateAlgorithm, RateDecision, RateLimitStore, RateRequest};
+pub use rate_limit::{RateAlgorithm, RateDecision, RateLimitStore, RateOperation, RateRequest};
 pub use schemes::{StoreUrl, open};
 pub use types::{
     AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,

@@ -54,7 +54,7 @@ impl FromStr for RateAlgorithm {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct RateDecision {
-    /// Whether the permits were taken. A denied request takes none.
+    /// Whether the permits were available. A denied request takes none.
     pub allowed: bool,
     /// How many permits are available after this request.
     pub remaining: u64,
@@ -63,11 +63,36 @@ pub struct RateDecision {
     pub retry_after: Duration,
 }
 
+/// What a [`RateRequest`] does.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RateOperation {
+    /// Takes the permits if they are available.
+    Take,
+    /// Decides like `Take`, but changes nothing.
+    Peek,
+    /// Frees all permits, whatever the stored algorithm and window are.
+    Reset,
+}
+
+impl RateOperation {
+    /// Returns the operation's name in lower case.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::Take => "take",
+            Self::Peek => "peek",
+            Self::Reset => "reset",
+        }
+    }
+}
+
 /// A request for permits. Times are whole microseconds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RateRequest {
     /// The limiter's name.
     pub name: Name,
+    /// What to do.
+    pub operation: RateOperation,
     /// How permits are counted.
     pub algorithm: RateAlgorithm,
     /// The length of the window.
@@ -99,7 +124,7 @@ impl RateRequest {
         let [stored, requested] = [window_us, self.window_us].map(Duration::from_micros);
         Error::invalid_input(format!(
             "rate limiter {} is in use as {algorithm} with a window of {stored:?}, but was \
-             requested as {} with a window of {requested:?}; use another name",
+             requested as {} with a window of {requested:?}; use another name, or reset it",
             self.name, self.algorithm
         ))
     }
@@ -107,6 +132,6 @@ impl RateRequest {
 
 /// Decides requests in one round trip. Without it, a limiter runs on the key-value API.
 pub trait RateLimitStore: Send + Sync {
-    /// Atomically takes the permits if they are available by the store's clock.
-    fn take_permits<'a>(&'a self, request: &'a RateRequest) -> BoxFuture<'a, Result<RateDecision>>;
+    /// Atomically performs the request's operation, by the store's clock.
+    fn decide<'a>(&'a self, request: &'a RateRequest) -> BoxFuture<'a, Result<RateDecision>>;
 }

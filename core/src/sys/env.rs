@@ -16,6 +16,8 @@ pub struct Env {
     jitter: Arc<AtomicU64>,
     /// It is here because the environment is the one object that all connections of a store share.
     server_replied: Arc<AtomicBool>,
+    /// Whether the clock is a test store's, whose jumps stand for time that has passed normally.
+    skips_time: bool,
 }
 
 impl Env {
@@ -25,7 +27,15 @@ impl Env {
         let mut seed = [0; 8];
         random.fill(&mut seed);
         let jitter = Arc::new(AtomicU64::new(u64::from_le_bytes(seed)));
-        Self { clock, random, executor, jitter, server_replied: Arc::default() }
+        Self { clock, random, executor, jitter, server_replied: Arc::default(), skips_time: false }
+    }
+
+    pub(crate) fn for_test_store(self) -> Self {
+        Self { skips_time: true, ..self }
+    }
+
+    pub(crate) fn skips_time(&self) -> bool {
+        self.skips_time
     }
 
     /// Returns this environment for a new store, none of whose servers has replied yet.

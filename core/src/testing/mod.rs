@@ -44,7 +44,7 @@ impl TestStore {
     pub fn new() -> Result<Self> {
         let real = crate::runtime::default_env()?;
         let clock = TestClock::start(real.clone());
-        let env = Env::new(clock.clone(), real.random(), clock.clone());
+        let env = Env::new(clock.clone(), real.random(), clock.clone()).for_test_store();
         // The runtime's tasks refer to the clock, so the store's state decides when they end.
         let shared = Arc::new(Shared::with_drop_guard(clock.stop_on_drop()));
         Ok(Self { clock, runtime: Arc::new(Runtime::new(env)), shared })
@@ -69,7 +69,8 @@ impl TestStore {
     }
 
     /// Skips `duration`. The renewals and expiries in between happen in order before this returns.
-    /// Calls that were waiting continue afterwards.
+    /// Calls that were waiting continue afterwards, and a [job](crate::recipes::Job) runs each tick
+    /// that was skipped.
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for more than 365 days.

@@ -1,4 +1,4 @@
-//! What a closing client must know about the code that holds a lease.
+//! What a client must know about the code that holds a lease.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,6 +19,16 @@ pub(crate) enum OnClose {
     Release,
 }
 
+/// A user's function that a recipe runs under a lease. The recipe releases the lease only after the
+/// function has returned.
+#[derive(Clone)]
+pub(crate) struct Callback {
+    /// What the user calls it, such as "job".
+    pub(crate) role: &'static str,
+    /// The URL of the lease's store, if other clients can share that store.
+    pub(crate) store_url: Option<Arc<str>>,
+}
+
 /// The holder of a lease, as far as the client knows it.
 #[derive(Default)]
 pub(crate) struct Holder {
@@ -28,6 +38,7 @@ pub(crate) struct Holder {
     anonymous: AtomicBool,
     listens: AtomicBool,
     pub(crate) on_close: OnceLock<OnClose>,
+    pub(crate) callback: OnceLock<Callback>,
     /// Keeps the lock after the holder was told of a loss; see [`Watchdog::lose_but_keep`].
     ///
     /// [`Watchdog::lose_but_keep`]: super::renew::Watchdog::lose_but_keep
@@ -41,6 +52,7 @@ impl Holder {
         Self {
             client: AtomicUsize::new(self.client.load(Ordering::Acquire)),
             anonymous: AtomicBool::new(self.is_anonymous()),
+            callback: self.callback.clone(),
             is_keeper: true,
             ..Self::default()
         }

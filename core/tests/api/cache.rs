@@ -247,3 +247,44 @@ fn invalid_options_are_named() {
         assert!(error.message().starts_with(&format!("{option} is ")), "{error}");
     }
 }
+
+#[test]
+fn functions_that_share_a_key_get_their_own_results() {
+    let setup = Setup::new(|options| {
+        options.local_capacity = 8;
+        options.stale_while_revalidate = TTL;
+    });
+    let [name, role] = ["name", "role"].map(|function| setup.one.for_function(function));
+    let get = |cache: &Cache, value| setup.run(cache.get_or_compute("key", loads(value))).unwrap();
+    assert_eq!(get(&name, "Ada"), b"Ada");
+    assert_eq!(get(&setup.other.for_function("name"), "unused"), b"Ada");
+    assert_eq!(get(&name, "unused"), b"Ada");
+    assert_eq!(get(&role, "admin"), b"admin");
+
+    // A stale value keeps its function while it is refreshed.
+    setup.advance(TTL + seconds(1));
+    let refresh = setup.fixture.runtime.run(role.begin_refresh("key")).expect("it is stale");
+    assert_eq!(setup.run(name.get("key")), None);
+    drop(refresh);
+
+    let guard = setup.begin_load(&role);
+    let loads = async {
+        tokio::join!(name.get_or_compute("key", loads("Ada")), guard.run(loads("admin")()))
+    };
+    let (concurrent, _) = setup.fixture.runtime.run(loads);
+    assert_eq!(concurrent.unwrap().unwrap(), b"Ada");
+
+    setup.run(setup.other.set("key", Some(b"Grace")));
+    setup.advance(seconds(6));
+    assert_eq!(get(&name, "unused"), b"Grace");
+}
+
+#[test]
+fn discarding_a_value_leaves_its_replacement() {
+    let setup = Setup::new(|_| {});
+    setup.run(setup.one.set("key", Some(b"new")));
+    setup.run(setup.one.discard("key", b"old", "malformed"));
+    assert_eq!(setup.get(), entry("new", false));
+    setup.run(setup.one.discard("key", b"new", "malformed"));
+    assert_eq!(setup.get(), None);
+}

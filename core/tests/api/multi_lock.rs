@@ -55,6 +55,18 @@ fn leases_are_returned_in_list_order() {
 }
 
 #[test]
+fn default_wait_is_the_shortest_of_the_locks() {
+    let fixture = Fixture::new();
+    let _busy = hold(&fixture, &fixture.other, "a");
+    let client = &fixture.client;
+    let both = client.multi_lock([client.lock("a"), client.lock("b").wait(seconds(5))]);
+    let began = fixture.runtime.now();
+    let error = fixture.runtime.run(both.acquire()).expect_err("it is busy");
+    let waited = fixture.runtime.now().since(began);
+    assert_eq!((error.kind(), waited.as_secs()), (ErrorKind::Timeout, 5));
+}
+
+#[test]
 fn one_busy_lock_leaves_others_free() {
     let fixture = Fixture::new();
     for busy in NAMES {

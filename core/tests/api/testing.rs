@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leasehold::recipes::Schedule;
 use leasehold::testing::TestStore;
 use leasehold::{ErrorKind, LostReason, block_on};
 
@@ -49,4 +50,15 @@ fn an_outage_fails_requests_and_ends_leases_at_their_deadline() {
     assert_eq!(lease.lost_reason(), Some(LostReason::StoreUnreachable));
     store.set_outage(false);
     assert!(block_on(client.lock("x").try_acquire()).unwrap().is_some());
+}
+
+#[test]
+fn a_job_runs_each_tick_that_was_skipped() {
+    let store = TestStore::new().unwrap();
+    let job = store.client().unwrap().scheduled("job", Schedule::every(24 * HOUR).unwrap());
+    store.advance(72 * HOUR).unwrap();
+    job.stop();
+    let ticks = [(); 3].map(|()| block_on(job.next_tick()).unwrap().unwrap().scheduled_at());
+    assert_eq!(ticks[2].duration_since(ticks[0]).unwrap(), 48 * HOUR);
+    assert!(block_on(job.next_tick()).unwrap().is_none());
 }

@@ -1,5 +1,5 @@
 //! Processes in all languages contend for one lock. An oracle outside the library checks mutual
-//! exclusion and that fencing tokens increase across languages.
+//! exclusion and that fencing tokens increase across languages. They also pass one saga on.
 //!
 //! A language that is not installed is left out and reported as an ignored test, or as a failed
 //! test if `REQUIRE` names it.
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use leasehold_testkit::deployments::Target;
 use leasehold_testkit::oracle::check_logs;
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
 use leasehold_testkit::suite::{Test, completion};
 use leasehold_testkit::tier::Tier;
 use leasehold_testkit::{Language, Process, cases, scaled, tempdir};
@@ -31,14 +32,19 @@ fn rounds() -> usize {
     scaled(10, 200)
 }
 
-/// Returns a test per language that reports whether it is available.
+/// Returns a test per language that reports whether it is available, and the test that needs only one store.
 pub(crate) fn tests() -> Vec<Test> {
     let test = |language: Language| {
         let tier = if BASIC.contains(&language) { Tier::Basic } else { Tier::Rest };
         let run = move || completion(language.name(), language.runner().map(drop));
         Test::new(tier, format!("languages::{}_is_available", language.name()), run)
     };
-    Language::ALL.into_iter().filter(|language| *language != Language::Rust).map(test).collect()
+    let relay = Test::new(Tier::Rest, "languages::each_resumes_what_the_others_began", || {
+        let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis));
+        completion("redis", server.map(|server| each_resumes_what_the_others_began(&server.url())))
+    });
+    let languages = Language::ALL.into_iter().filter(|language| *language != Language::Rust);
+    languages.map(test).chain([relay]).collect()
 }
 
 fn basic_languages_exclude_each_other(store: &Target<'_>) {
@@ -47,6 +53,23 @@ fn basic_languages_exclude_each_other(store: &Target<'_>) {
 
 fn available_languages_exclude_each_other(store: &Target<'_>) {
     contend(store, &Language::ALL);
+}
+
+/// The saga goes round twice, so that each language reads the input and the results of every other.
+fn each_resumes_what_the_others_began(url: &str) {
+    let takes_part = |language: &Language| language.relay(url, 0, 0).is_ok();
+    let languages: Vec<_> = Language::ALL.into_iter().filter(takes_part).collect();
+    let mut values = "baton".to_owned();
+    for (turn, language) in languages.repeat(2).into_iter().enumerate() {
+        let (first, last) = (2 * turn, 2 * turn + 1);
+        let mut relay = language.relay(url, 4 * languages.len(), last).expect("available");
+        let mut process = Process::start(&mut relay);
+        assert_eq!(process.wait_for(&format!("{first} ")), values, "{language:?}");
+        values += " -";
+        assert_eq!(process.wait_for(&format!("{last} ")), values, "{language:?}");
+        values += &format!(" {}", language.name());
+        assert!(process.finish().success(), "{language:?}: {:?}", process.lines());
+    }
 }
 
 /// If the child had used or closed its parent's connections, the parent would have to reconnect.

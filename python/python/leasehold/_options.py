@@ -58,7 +58,7 @@ def lease_duration(what: str, value: Duration) -> str:
     return duration(what, value)
 
 
-def _optional_lease_duration(what: str, value: Duration | None) -> str | None:
+def optional_lease_duration(what: str, value: Duration | None) -> str | None:
     return None if value is None else lease_duration(what, value)
 
 
@@ -127,9 +127,9 @@ def owner_id(what: str, value: Owner | None) -> str | None:
 
 _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
     "ttl": lease_duration,
-    "wait": _optional_lease_duration,
+    "wait": optional_lease_duration,
     "renew": require_bool,
-    "max_hold": _optional_lease_duration,
+    "max_hold": optional_lease_duration,
     "min_hold": optional_duration,
     "owner": owner_id,
     "priority": require_int,

@@ -179,6 +179,13 @@ class ServiceMetadataInput(TypedDict):
     value: str
 
 
+class Thrown(TypedDict):
+    """An error of the user's code."""
+
+    type_name: str
+    message: str
+
+
 def open_adaptive_ttl() -> Spec:
     """Creates an empty history."""
     return Spec("OpenAdaptiveTtl", {})
@@ -216,6 +223,11 @@ def cache_open(*, name: str, ttl: str, absent_ttl: str | None = None, fail_open:
     return Spec("CacheOpen", {"name": name, "ttl": ttl, "absent_ttl": absent_ttl, "fail_open": fail_open, "lease_ttl": lease_ttl, "load_timeout": load_timeout, "local_capacity": local_capacity, "local_ttl": local_ttl, "stale_while_revalidate": stale_while_revalidate, "wait": wait})
 
 
+def cache_for_function(*, name: str, source: str) -> Spec:
+    """Opens a cache's handle for memoizing one function. It never gets another function's values."""
+    return Spec("CacheForFunction", {"name": name, "source": source})
+
+
 def cache_get(*, key: str) -> Request[records.CacheEntry | None]:
     """Returns a key's entry, or nothing on a miss. It does not wait for a loader."""
     return Request("CacheGet", {"key": key}, lambda v, b: None if v is None else _cache_entry(v, b))
@@ -236,10 +248,10 @@ def cache_open_miss(*, key: str) -> Spec:
     return Spec("CacheOpenMiss", {"key": key})
 
 
-def cache_begin_load() -> Acquisition:
+def cache_begin_load(*, error: Thrown | None = None, undecodable: bytes | None = None) -> Acquisition:
     """Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
     value, which `CacheLoaded` then returns."""
-    return Acquisition("CacheBeginLoad", {})
+    return Acquisition("CacheBeginLoad", {"error": error, "undecodable": None if undecodable is None else (0, len(undecodable))}, undecodable)
 
 
 def cache_loaded() -> Request[records.CacheEntry]:
@@ -257,18 +269,6 @@ def cache_begin_write(*, key: str) -> Acquisition:
     """Waits for the right to update a key's source, and removes the cached value. It always returns a
     lease. Release the lease even if it was lost, because that invalidates the key if necessary."""
     return Acquisition("CacheBeginWrite", {"key": key})
-
-
-def cache_store(*, value: bytes | None = None) -> Request[bool]:
-    """Caches the value that was produced under a lease, or its absence. Returns false if the key was
-    invalidated, written or taken over meanwhile. The caller returns its own value in either case."""
-    return Request("CacheStore", {"value": None if value is None else (0, len(value))}, lambda v, b: v, value)
-
-
-def cache_fail(*, error: str) -> Request[None]:
-    """Reports that no value was produced under a lease. The client's callers that wait for the load fail
-    too, and the error of a refresh is logged."""
-    return Request("CacheFail", {"error": error}, lambda v, b: v)
 
 
 def open_batcher(*, flush_interval: str | None = None, size: int | None = None) -> Spec:
@@ -461,7 +461,7 @@ def open_job(*, name: str, cron: str | None = None, every: str | None = None, gr
 
 def job_next_tick() -> Acquisition:
     """Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
-    once the client is closed. An error is permanent."""
+    once the job is stopped or the client is closed. An error is permanent."""
     return Acquisition("JobNextTick", {})
 
 
@@ -475,10 +475,14 @@ def job_describe_tick() -> Request[datetime]:
     return Request("JobDescribeTick", {}, lambda v, b: _time(v))
 
 
-def job_report(*, error: str | None = None) -> Request[None]:
-    """Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
-    lease does not make it fail. A tick that is released without a report is abandoned."""
-    return Request("JobReport", {"error": error}, lambda v, b: v)
+def job_stop() -> Request[None]:
+    """Ends a job's schedule, and lets a run in progress finish. It does not contact the store."""
+    return Request("JobStop", {}, lambda v, b: v)
+
+
+def job_cancel() -> Request[None]:
+    """Like `JobStop`, but a run in progress is told that its lease is lost."""
+    return Request("JobCancel", {}, lambda v, b: v)
 
 
 def job_last_run(*, name: str) -> Request[records.JobRun | None]:
@@ -608,7 +612,7 @@ def get_stats() -> Request[records.Stats]:
 
 
 def acquire_all(*, locks: Sequence[LockSpec], try_only: bool | None = None, wait: str | None = None) -> Acquisition:
-    """Acquires all locks or none. Their own waits are ignored."""
+    """Acquires all locks or none. The default `wait` is the shortest of their own."""
     return Acquisition("AcquireAll", {"locks": locks, "try_only": try_only, "wait": wait})
 
 
@@ -620,6 +624,31 @@ def try_acquire_each(*, locks: Sequence[LockSpec]) -> Acquisition:
 def each_results() -> Request[tuple[records.EachResult, ...]]:
     """Returns one result per requested lock, for the lease of `TryAcquireEach`."""
     return Request("EachResults", {}, lambda v, b: tuple(_each_result(x, b) for x in v))
+
+
+def report_value(*, value: bytes | None = None) -> Request[None]:
+    """Reports that the function returned, even if its lease was lost or its caller cancelled meanwhile."""
+    return Request("ReportValue", {"value": None if value is None else (0, len(value))}, lambda v, b: v, value)
+
+
+def report_error(*, error: Thrown, permanent: bool) -> Request[None]:
+    """Reports that the function failed."""
+    return Request("ReportError", {"error": error, "permanent": permanent}, lambda v, b: v)
+
+
+def report_unencodable(*, error: Thrown) -> Request[None]:
+    """Reports that the function returned a value that cannot be encoded."""
+    return Request("ReportUnencodable", {"error": error}, lambda v, b: v)
+
+
+def report_undecodable(*, error: Thrown) -> Request[None]:
+    """Reports that a stored value that the function needs cannot be decoded."""
+    return Request("ReportUndecodable", {"error": error}, lambda v, b: v)
+
+
+def report_cancelled() -> Request[None]:
+    """Reports that the function ended early, because its caller was cancelled or its lease was lost."""
+    return Request("ReportCancelled", {}, lambda v, b: v)
 
 
 def open_rate_limiter(*, name: str, limit: int, window: str, algorithm: str | None = None, burst: int | None = None, fail_open: bool | None = None) -> Spec:
@@ -636,6 +665,16 @@ def rate_limiter_acquire(*, weight: int, wait: str | None = None) -> Request[rec
     """Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
     available within `wait`. Without `wait`, it waits forever."""
     return Request("RateLimiterAcquire", {"weight": weight, "wait": wait}, lambda v, b: _rate_decision(v, b))
+
+
+def rate_limiter_peek(*, weight: int) -> Request[records.RateDecision]:
+    """Returns whether `weight` permits are available, without taking any."""
+    return Request("RateLimiterPeek", {"weight": weight}, lambda v, b: _rate_decision(v, b))
+
+
+def rate_limiter_reset() -> Request[None]:
+    """Frees all permits of a rate limiter."""
+    return Request("RateLimiterReset", {}, lambda v, b: v)
 
 
 def service_register(*, name: str, metadata: Sequence[ServiceMetadataInput], id: str | None = None, ttl: str | None = None, wait: str | None = None) -> Acquisition:
@@ -685,10 +724,10 @@ def open_saga(*, name: str, steps: Sequence[SagaStepSpec], retention: str | None
     return Spec("OpenSaga", {"name": name, "steps": steps, "retention": retention, "ttl": ttl})
 
 
-def start_saga(*, id: str, input: bytes, locks: Sequence[SagaStepLocks]) -> Acquisition:
+def start_saga(*, id: str, locks: Sequence[SagaStepLocks], input: bytes | None = None) -> Acquisition:
     """Starts a saga through its definition, and always returns the lease of its run. If the id exists,
     it waits until no other process runs that saga, and continues it."""
-    return Acquisition("StartSaga", {"id": id, "input": (0, len(input)), "locks": locks}, input)
+    return Acquisition("StartSaga", {"id": id, "locks": locks, "input": None if input is None else (0, len(input))}, input)
 
 
 def resume_saga(*, id: str) -> Acquisition:
@@ -712,39 +751,34 @@ def list_sagas() -> Request[tuple[records.SagaStatus, ...]]:
     return Request("ListSagas", {}, lambda v, b: tuple(_saga_status(x, b) for x in v))
 
 
-def list_unfinished_sagas() -> Request[tuple[str, ...]]:
-    """Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
-    and drive each run that it returns."""
-    return Request("ListUnfinishedSagas", {}, lambda v, b: tuple(x for x in v))
+def open_saga_recovery() -> Spec:
+    """Opens one pass over the unfinished sagas of a definition."""
+    return Spec("OpenSagaRecovery", {})
+
+
+def next_recovered_saga() -> Acquisition:
+    """Takes over the next saga of a recovery. Returns the lease of its run, or no lease after the last."""
+    return Acquisition("NextRecoveredSaga", {})
 
 
 def next_saga_task() -> Acquisition:
     """Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
-    previous task must have been released. The last parts of the lease are the context's `locks`.
+    previous task's function must have ended, and its lease must have been released. The last parts of the lease are the context's `locks`.
     
     The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
     error: release it and request the next task, which fails if the run cannot continue."""
     return Acquisition("NextSagaTask", {})
 
 
-def get_saga_run_status() -> Request[records.SagaStatus]:
-    """Returns the status of a run's saga, without contacting the store."""
-    return Request("GetSagaRunStatus", {}, lambda v, b: _saga_status(v, b))
+def get_saga_outcome() -> Request[records.SagaStatus | None]:
+    """Returns the status of a run that has no more tasks, without contacting the store. It is absent only
+    if a recovery has skipped the saga."""
+    return Request("GetSagaOutcome", {}, lambda v, b: None if v is None else _saga_status(v, b))
 
 
 def describe_saga_task() -> Request[records.SagaContext]:
     """Describes a task, without contacting the store."""
     return Request("DescribeSagaTask", {}, lambda v, b: _saga_context(v, b))
-
-
-def complete_saga_task(*, result: bytes | None = None) -> Request[None]:
-    """Reports that a task succeeded. It is ignored if the task's lease was lost."""
-    return Request("CompleteSagaTask", {"result": None if result is None else (0, len(result))}, lambda v, b: v, result)
-
-
-def fail_saga_task(*, error: str, permanent: bool | None = None) -> Request[None]:
-    """Reports that a task failed. It is ignored if the task's lease was lost."""
-    return Request("FailSagaTask", {"error": error, "permanent": permanent}, lambda v, b: v)
 
 
 def open_tracer() -> Spec:
@@ -939,7 +973,7 @@ def _request_release_status(v: Any, b: bytes) -> records.RequestReleaseStatus:
 
 
 def _saga_context(v: Any, b: bytes) -> records.SagaContext:
-    return records.SagaContext(v["saga_id"], v["step"], v["is_compensation"], v["attempt"], v["idempotency_key"], v["action_key"], v["fencing_token"], b[slice(*v["input"])], tuple(_saga_step_result(x, b) for x in v["results"]), tuple(_saga_lock(x, b) for x in v["locks"]))
+    return records.SagaContext(v["saga_id"], v["step"], v["is_compensation"], v["attempt"], v["idempotency_key"], v["action_key"], v["fencing_token"], None if v["input"] is None else b[slice(*v["input"])], tuple(_saga_step_result(x, b) for x in v["results"]), tuple(_saga_lock(x, b) for x in v["locks"]))
 
 
 def _saga_lock(v: Any, b: bytes) -> records.SagaLock:
@@ -951,11 +985,11 @@ def _saga_state(v: Any, b: bytes) -> records.SagaState:
 
 
 def _saga_status(v: Any, b: bytes) -> records.SagaStatus:
-    return records.SagaStatus(v["id"], _saga_state(v["state"], b), v["step"], v["attempts"], b[slice(*v["input"])], tuple(_saga_step_result(x, b) for x in v["results"]), v["failed_step"], v["cause"], v["last_error"])
+    return records.SagaStatus(v["id"], _saga_state(v["state"], b), v["step"], v["attempts"], None if v["input"] is None else b[slice(*v["input"])], tuple(_saga_step_result(x, b) for x in v["results"]), v["failed_step"], v["cause"], v["last_error"])
 
 
 def _saga_step_result(v: Any, b: bytes) -> records.SagaStepResult:
-    return records.SagaStepResult(v["step"], b[slice(*v["value"])])
+    return records.SagaStepResult(v["step"], None if v["value"] is None else b[slice(*v["value"])])
 
 
 def _service_instance(v: Any, b: bytes) -> records.ServiceInstance:

@@ -10,9 +10,10 @@ from leasehold import _protocol, job
 from leasehold._native import Handle
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import (
-    duration,
+    lease_duration,
     optional_duration,
     optional_int,
+    optional_lease_duration,
     optional_str,
     require_bool,
     require_int,
@@ -47,40 +48,59 @@ class _Recipes(Source):
     ) -> Callable[[Callable[[Tick], object]], Job]:
         """Returns a decorator that makes a ``Job``. Each tick starts on at most one process.
 
-            @client.scheduled("report", cron="0 2 * * *", timezone="Europe/Berlin")
-            def report(tick): ...
+        Durations are seconds, a ``timedelta`` or a text such as ``"5m"``.
 
-            report.run()    # or report.start(), or await report.run_async()
+        Args:
+            name: The name of the job and of its lock.
+            cron: Five fields, six with leading seconds, or an alias such as ``@daily``.
+            timezone: The time zone of ``cron``. The default is UTC.
+            every: Instead of ``cron``, a period that is counted from the Unix epoch.
+            missed: Which missed ticks run. ``"skip"``, the default, runs the most recent one if it
+                is within ``grace``, and ``"latest"`` runs that one regardless.
+            grace: How late a tick may start under ``"skip"``. The default is a minute.
+            max_run_time: The time after which a run loses its lease. The default is unlimited.
+            ttl: How long a crashed run delays later ticks. The default is 30 s.
 
-        - ``cron``: five fields, six with leading seconds, or an alias such as ``@daily``.
-        - ``timezone``: the time zone of ``cron``. The default is UTC.
-        - ``every``: instead of ``cron``, a period that is counted from the Unix epoch.
-        - ``missed``: which missed ticks run. ``"skip"``, the default, runs the most recent one if
-          it is at most ``grace`` late, by default a minute. ``"latest"`` runs that one regardless.
-        - ``max_run_time``: the time after which a run loses its lease. The default is unlimited.
-        - ``ttl``: how long a crashed run delays later ticks. The default is 30 s.
+        Raises:
+            InvalidInput: For an invalid schedule or option.
 
-        Raises ``InvalidInput`` for an invalid schedule or option.
+        Examples:
+            >>> @client.scheduled("report", cron="0 2 * * *", timezone="Europe/Berlin")
+            ... def report(tick): ...
+            >>> report.start().stop()  # report.run() and await report.run_async() wait instead
         """
         name = require_name(name, "the job's name")
         spec = _protocol.open_job(
             name=name,
             cron=optional_str("cron", cron),
             timezone=optional_str("timezone", timezone),
-            every=optional_duration("every", every),
+            every=optional_lease_duration("every", every),
             missed=optional_str("missed", missed),
             grace=optional_duration("grace", grace),
-            max_run_time=optional_duration("max_run_time", max_run_time),
-            ttl=optional_duration("ttl", ttl),
+            max_run_time=optional_lease_duration("max_run_time", max_run_time),
+            ttl=optional_lease_duration("ttl", ttl),
         )
         return functools.partial(Job, open_handle(self._handle, spec, name), name)
 
     def run_once(self, name: Name, period: Duration, function: Callable[[Tick], object]) -> bool:
         """Calls ``function(tick)``, unless the job is running or has started in this ``period``.
 
-        Returns whether it ran. Use it inside a scheduler that fires on every host. Periods are
-        counted from the Unix epoch. Raises the error of ``function``, which still uses up the
-        period, ``LockLost`` if the run lost its lease, or a store error.
+        Use it inside a scheduler that fires on every host.
+
+        Args:
+            name: The name of the job and of its lock.
+            period: In seconds, counted from the Unix epoch.
+            function: Its error is raised, and still uses up the period.
+
+        Returns:
+            Whether it ran.
+
+        Raises:
+            LockLost: If the run lost its lease.
+
+        Examples:
+            >>> client.run_once("cleanup", "1h", lambda tick: None)
+            True
         """
         return job.run_once(*self._periodic_job(name, period), function)
 
@@ -112,15 +132,23 @@ class _Recipes(Source):
     ) -> RateLimiter:
         """Returns a rate limiter that admits ``limit`` permits per ``window``.
 
-        The default algorithm is the sliding window. ``burst`` is how many permits a token bucket
-        holds, by default ``limit``. With ``fail_open``, calls are allowed during an outage instead
-        of failing.
+        Args:
+            name: Each user or tenant can have one.
+            limit: From 1 to 10^12.
+            window: In seconds, from 1 ms to 365 days.
+            algorithm: The default is the sliding window.
+            burst: How many permits a token bucket holds. The default is ``limit``.
+            fail_open: Whether calls are allowed during an outage instead of failing.
+
+        Examples:
+            >>> client.rate_limiter("api:alice", 100, "1m").try_acquire().remaining
+            99
         """
         name = require_name(name, "the limiter's name")
         spec = _protocol.open_rate_limiter(
             name=name,
             limit=require_int("limit", limit),
-            window=duration("window", window),
+            window=lease_duration("window", window),
             algorithm=optional_str("algorithm", algorithm),
             burst=optional_int("burst", burst),
             fail_open=require_bool("fail_open", fail_open),
@@ -144,32 +172,39 @@ class _Recipes(Source):
     ) -> Cache:
         """Returns a cache whose values are fresh for ``ttl``.
 
-        - ``stale_while_revalidate``: how long after that a value is still served while it is
-          reloaded in the background. The default is 0.
-        - ``absent_ttl``: the ttl of ``None``. The default is ``ttl``, and 0 does not cache it.
-        - ``local_capacity``: how many entries are also kept in memory. The default is 0.
-        - ``local_ttl``: how long an entry stays in memory at most. The default is 5 s.
-        - ``lease_ttl``: how soon a dead loader is replaced. The default is 30 s.
-        - ``load_timeout``: how long a loader or writer may run. The default is unlimited.
-        - ``wait``: how long to wait for another loader or writer. The default is unlimited.
-        - ``fail_open``: whether a read during an outage runs its loader instead of failing.
-        - ``codec``: encodes the values. The default is JSON.
+        Args:
+            name: The same in all processes that share the cache.
+            ttl: In seconds, like the other durations.
+            stale_while_revalidate: How long after that a value is still served while it is
+                reloaded in the background. The default is 0.
+            absent_ttl: The ttl of ``None``. The default is ``ttl``, and 0 does not cache it.
+            local_capacity: How many entries are also kept in memory. The default is 0.
+            local_ttl: How long an entry stays in memory at most. The default is 5 s.
+            lease_ttl: How soon a dead loader is replaced. The default is 30 s.
+            load_timeout: How long a loader or writer may run. The default is unlimited.
+            wait: How long to wait for another loader or writer. The default is unlimited.
+            fail_open: Whether a read during an outage runs its loader instead of failing.
+            codec: Encodes the values. The default is JSON.
+
+        Examples:
+            >>> client.cache("users", ttl="5m").get_or_compute("42", lambda: "Ada")
+            'Ada'
         """
         name = require_name(name, "the cache's name")
         stale = optional_duration("stale_while_revalidate", stale_while_revalidate)
         spec = _protocol.cache_open(
             name=name,
-            ttl=duration("ttl", ttl),
+            ttl=lease_duration("ttl", ttl),
             stale_while_revalidate=stale,
             absent_ttl=optional_duration("absent_ttl", absent_ttl),
             local_capacity=optional_int("local_capacity", local_capacity),
             local_ttl=optional_duration("local_ttl", local_ttl),
-            lease_ttl=optional_duration("lease_ttl", lease_ttl),
+            lease_ttl=optional_lease_duration("lease_ttl", lease_ttl),
             load_timeout=optional_duration("load_timeout", load_timeout),
             wait=optional_duration("wait", wait),
             fail_open=require_bool("fail_open", fail_open),
         )
-        return Cache(self, name, spec, codec)
+        return Cache(open_handle(self._handle, spec, name), name, codec)
 
     def saga(
         self,
@@ -182,12 +217,20 @@ class _Recipes(Source):
     ) -> Saga:
         """Returns the definition of a saga. ``status`` and ``list`` need no steps.
 
-        ``ttl`` applies to all of its leases, and is 30 s by default. A completed or compensated
-        saga is kept for ``retention``, 24 hours by default. ``codec`` encodes inputs and results,
-        as JSON by default. An empty encoding stands for ``None``.
+        Args:
+            name: To change the steps, use a new name.
+            steps: Up to 100 steps.
+            ttl: The ttl of all its leases, in seconds. The default is 30 s.
+            retention: How long a completed or compensated saga is kept. The default is 24 hours.
+            codec: Encodes inputs and results. The default is JSON.
+
+        Examples:
+            >>> orders = client.saga("order", [leasehold.SagaStep("charge", lambda task: None)])
+            >>> print(orders.run("order-42").state)
+            completed
         """
         name = require_name(name, "the saga's name")
-        durations = optional_duration("ttl", ttl), optional_duration("retention", retention)
+        durations = optional_lease_duration("ttl", ttl), optional_duration("retention", retention)
         return Saga(self, name, steps, *durations, codec)
 
     def service(self, name: Name) -> Service:
@@ -217,5 +260,5 @@ class _Recipes(Source):
 
     def _periodic_job(self, name: Name, period: Duration) -> tuple[Handle, str]:
         name = require_name(name, "the job's name")
-        spec = _protocol.open_job(name=name, every=duration("period", period))
+        spec = _protocol.open_job(name=name, every=lease_duration("period", period))
         return open_handle(self._handle, spec, name), name

@@ -1,7 +1,8 @@
 """The leases under which the caller runs.
 
 A closing client lets the work under a lease take further locks, and does not wait for the leases of
-the code that closes it. The core decides that, from the leases that a message's handle has.
+the code that closes it. A recipe's function must not wait for its own lock. The core decides both,
+from the leases that a message's handle has.
 """
 
 from __future__ import annotations
@@ -36,24 +37,30 @@ def record_acquirer(lease: _LeaseBase, caller: object) -> None:
     _acquirers[lease] = weakref.ref(caller)
 
 
+def leave_all() -> None:
+    """Detaches the current context, which is a copy, from the blocks of its creator."""
+    _innermost.set(None)
+
+
 def under_block(handle: Handle) -> Handle:
-    """Adds the lease of the caller's innermost block, if there is one."""
+    """Adds the leases of the caller's blocks."""
+    leases = []
     block = _innermost.get()
     while block is not None:
         reference, block = block
         if (lease := reference()) is not None and not lease._released:
-            return handle.under([lease._native])
-    return handle
+            leases.append(lease._native)
+    return handle.under(leases) if leases else handle
 
 
 def acquire(handle: Handle, message: Acquisition) -> Operation:
-    """Starts an acquisition under the lease of the caller's innermost block."""
+    """Starts an acquisition under the leases of the caller's blocks."""
     return under_block(handle).acquire(message.name, message.json, message.data)
 
 
 def with_all(handle: Handle, caller: object) -> Handle:
     """Adds the leases of the caller's blocks, and those that it has acquired."""
-    leases = list(_leases_of_blocks())
+    leases = list(leases_of_blocks())
     # Unlike an iteration, `keyrefs` is safe while other threads acquire.
     for reference in _acquirers.keyrefs():
         if (lease := reference()) is not None and _acquirers[lease]() is caller:
@@ -62,12 +69,15 @@ def with_all(handle: Handle, caller: object) -> Handle:
 
 
 def _first_open(block: _Block | None) -> _Block | None:
-    while block is not None and ((lease := block[0]()) is None or lease._released):
+    # An interrupt can end a block without marking its lease as released.
+    while block is not None and (
+        (lease := block[0]()) is None or lease._released or lease._ended_normally()
+    ):
         block = block[1]
     return block
 
 
-def _leases_of_blocks() -> Iterator[_LeaseBase]:
+def leases_of_blocks() -> Iterator[_LeaseBase]:
     block = _innermost.get()
     while (block := _first_open(block)) is not None:
         reference, block = block

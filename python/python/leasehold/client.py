@@ -244,8 +244,9 @@ class Client(_ClientBase, _Recipes):
 
         Args:
             locks: At most 1,000 distinct names or locks of this client. Each lock keeps its
-                options, except for its ``wait``.
-            wait: How long to wait for the whole list, in seconds. The default is unlimited.
+                options.
+            wait: How long to wait for the whole list, in seconds. The default is the shortest
+                ``wait`` of the locks.
 
         Raises:
             InvalidInput: A lock belongs to another client or to a manager.

@@ -20,8 +20,19 @@ class JsonCodec:
     """The default codec: JSON in UTF-8, which programs in other languages can share."""
 
     def encode(self, value: Any, /) -> bytes:
-        """Raises ``TypeError`` or ``ValueError`` for a value that JSON cannot represent."""
+        """Returns the JSON of ``value``.
+
+        Raises:
+            TypeError: If decoding would not give an equal value, as for a tuple, a ``datetime`` or
+                a key that is not a string.
+            ValueError: If it contains NaN, an infinity or a cycle.
+        """
         text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        if json.loads(text) != value:
+            raise TypeError(
+                f"this {type(value).__name__} would change in JSON, which has no tuples, and only "
+                "strings as keys: convert those, or pass a codec"
+            )
         return text.encode()
 
     def decode(self, data: bytes, /) -> Any:
@@ -43,3 +54,9 @@ def encode(codec: Codec, value: object) -> bytes | None:
 
 def decode(codec: Codec, data: bytes | None) -> Any:
     return None if data is None else codec.decode(data)
+
+
+def encode_checked(codec: Codec, value: object) -> tuple[bytes | None, Any]:
+    """Returns the bytes to store, and the value that every reader gets from them."""
+    data = encode(codec, value)
+    return data, decode(codec, data)

@@ -22,7 +22,12 @@ class RateLimiter:
     """A limit that all clients of a store share, from ``client.rate_limiter``.
 
     Its methods raise ``InvalidInput`` for an invalid limit, or for a weight that is less than 1 or
-    could never be admitted.
+    could never be admitted, and ``StoreUnavailable`` in an outage unless it fails open.
+
+    Examples:
+        >>> limiter = client.rate_limiter("api:alice", 100, "1m")
+        >>> if not (decision := limiter.try_acquire()):
+        ...     print("retry after", decision.retry_after, "seconds")
     """
 
     __slots__ = ("_handle", "_name")
@@ -37,7 +42,7 @@ class RateLimiter:
         return self._name
 
     def try_acquire(self, weight: int = 1) -> RateDecision:
-        """Takes ``weight`` permits if they are all available. Test ``.allowed`` in the result."""
+        """Takes ``weight`` permits if they are all available. The result is false otherwise."""
         request = _protocol.rate_limiter_try_acquire(weight=require_int("weight", weight))
         return _decision(call(self._handle, request, self._name))
 
@@ -49,8 +54,18 @@ class RateLimiter:
     def acquire(self, weight: int = 1, *, wait: Duration | None = None) -> RateDecision:
         """Blocks until it has taken ``weight`` permits.
 
-        Raises ``LockTimeout`` as soon as they cannot be available within ``wait``, which is
-        unlimited by default, and ``RuntimeError`` in a running event loop.
+        Args:
+            weight: From 1 to the limit, or to a token bucket's burst.
+            wait: Seconds, a ``timedelta`` or a text such as ``"5s"``. The default is unlimited.
+
+        Raises:
+            LockTimeout: As soon as the permits cannot be available within ``wait``.
+            RuntimeError: In a running event loop.
+
+        Examples:
+            >>> limiter = client.rate_limiter("api:alice", 100, "1m")
+            >>> limiter.acquire(10, wait=5).remaining
+            90
         """
         reject_in_loop("acquire()", "await acquire_async()")
         return _decision(call(self._handle, _acquire(weight, wait), self._name))
@@ -58,6 +73,24 @@ class RateLimiter:
     async def acquire_async(self, weight: int = 1, *, wait: Duration | None = None) -> RateDecision:
         """Like ``acquire``, for asyncio."""
         return _decision(await call_async(self._handle, _acquire(weight, wait), self._name))
+
+    def peek(self, weight: int = 1) -> RateDecision:
+        """Returns whether ``weight`` permits are available, and how many are, but takes none."""
+        request = _protocol.rate_limiter_peek(weight=require_int("weight", weight))
+        return _decision(call(self._handle, request, self._name))
+
+    async def peek_async(self, weight: int = 1) -> RateDecision:
+        """Like ``peek``, for asyncio."""
+        request = _protocol.rate_limiter_peek(weight=require_int("weight", weight))
+        return _decision(await call_async(self._handle, request, self._name))
+
+    def reset(self) -> None:
+        """Frees all permits, for example after a successful login. It never fails open."""
+        call(self._handle, _protocol.rate_limiter_reset(), self._name)
+
+    async def reset_async(self) -> None:
+        """Like ``reset``, for asyncio."""
+        await call_async(self._handle, _protocol.rate_limiter_reset(), self._name)
 
     def __repr__(self) -> str:
         return f"<RateLimiter {self._name!r}>"

@@ -279,7 +279,7 @@ class JobRun:
     finished_at: datetime | None
     #: Whether the run is in progress, or how it ended.
     status: JobStatus
-    #: The first 1,024 bytes of a failed run's error.
+    #: The type of a failed run's error. Its text is only logged, because it may contain secrets.
     error: str | None
     #: The fencing token of the run's lease.
     fencing_token: int
@@ -298,6 +298,8 @@ class JobStatus(StrEnum):
     FAILED = "failed"
     #: The run reached the maximum run time.
     TIMED_OUT = "timed_out"
+    #: The run was cancelled, or its client was closed before it had finished.
+    CANCELLED = "cancelled"
     #: The run's lease ended without an outcome, for example because its process crashed.
     ABANDONED = "abandoned"
 
@@ -534,7 +536,7 @@ class MetricSeries:
 class RateDecision:
     """A rate limiter's response to a request for permits."""
 
-    #: Whether the permits were taken. A denied request takes none.
+    #: Whether the permits were available. A denied request takes none.
     allowed: bool
     #: How many permits are available after this request.
     remaining: int
@@ -621,8 +623,8 @@ class SagaContext:
     action_key: str
     #: Greater than the tokens of all earlier attempts in this saga, unless the store issues none.
     fencing_token: int | None
-    #: The saga's input.
-    input: bytes
+    #: The saga's input, if it has one.
+    input: bytes | None
     #: The results of the actions that succeeded, in order. The step that failed has none, but is
     #: compensated too.
     results: tuple[SagaStepResult, ...]
@@ -667,8 +669,8 @@ class SagaStatus:
     step: str | None
     #: The number of attempts of that action or compensation so far.
     attempts: int
-    #: The input with which it was started.
-    input: bytes
+    #: The input with which it was started, if it has one.
+    input: bytes | None
     #: The results of the actions that succeeded, in order.
     results: tuple[SagaStepResult, ...]
     #: The step whose action failed, which caused the compensation.
@@ -685,8 +687,8 @@ class SagaStepResult:
 
     #: The step's name.
     step: str
-    #: What its action returned.
-    value: bytes
+    #: What its action returned, unless that was nothing.
+    value: bytes | None
 
 
 @dataclass(frozen=True, slots=True)

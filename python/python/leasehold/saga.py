@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import builtins
 import contextlib
-from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import KW_ONLY, dataclass
-from typing import Any, TypeAlias
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any, TypeVar
 
 from leasehold import _protocol, records
-from leasehold._claim import Claim, NotGranted, describe
+from leasehold._claim import Claim, Encoder, NotGranted, PermanentFailure, discard, thrown
 from leasehold._functions import is_async, require_function
+from leasehold._native import Handle
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import (
     describe_value,
@@ -21,15 +22,15 @@ from leasehold._options import (
     saga_retry_spec,
 )
 from leasehold._source import Source
-from leasehold.codec import Codec, decode, encode
+from leasehold.codec import Codec, decode, encode_checked
 from leasehold.errors import LockLost
 from leasehold.lease import Lease
 from leasehold.multi_lock import MultiLease
 from leasehold.types import Duration, SagaRetry
 
+__all__ = ["PermanentFailure", "Saga", "SagaContext", "SagaStatus", "SagaStep"]
 
-class PermanentFailure(Exception):
-    """Raise it from an action or a compensation to skip its remaining attempts."""
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,13 +56,18 @@ class SagaContext:
     #: The fencing tokens of the locks of this step and the earlier ones, by name.
     locks: Mapping[str, int | None]
     #: Lost at the step's timeout, and with any of those locks. That cancels an ``async def``. A
-    #: ``def`` should call ``leases.check()``, and its late result is ignored.
+    #: ``def`` should call ``leases.check()``. An action that returns after the loss is compensated,
+    #: and is not repeated.
     leases: MultiLease
 
 
 @dataclass(frozen=True)
 class SagaStep:
-    """One step of a saga. Its functions can run again after a crash, so make them idempotent."""
+    """One step of a saga. Its functions can run again after a crash, so make them idempotent.
+
+    Examples:
+        >>> reserve = leasehold.SagaStep("reserve", print, compensate=print, locks=["stock"])
+    """
 
     name: str
     #: Does the work. Its result is stored, and an error is retried.
@@ -95,19 +101,25 @@ class SagaStatus:
     step: str | None
     #: The number of attempts of that action or compensation so far.
     attempts: int
-    #: The input with which it was started.
-    input: Any
-    #: The results of the actions that succeeded, by step.
-    results: Mapping[str, Any]
     #: The step whose action failed, which caused the compensation.
     failed_step: str | None
     #: The error of that action's last attempt.
     cause: str | None
     #: The error of the last failed attempt of ``step``.
     last_error: str | None
+    # They are decoded on demand, so that one unreadable saga does not fail a listing.
+    _record: records.SagaStatus = field(repr=False)
+    _codec: Codec = field(repr=False, compare=False)
 
+    @property
+    def input(self) -> Any:
+        """The input with which it was started. Raises the codec's error, if there is one."""
+        return decode(self._codec, self._record.input)
 
-_Report: TypeAlias = _protocol.Request[None]
+    @property
+    def results(self) -> Mapping[str, Any]:
+        """The results of the actions that succeeded, by step. Raises like ``input``."""
+        return {it.step: decode(self._codec, it.value) for it in self._record.results}
 
 
 class Saga:
@@ -116,6 +128,11 @@ class Saga:
     The error of a step is not raised: check ``state`` in the returned status. After a cancellation,
     ``LockLost`` or a store error, the saga is unfinished, and any process can resume it. Steps that
     are ``async def`` need the ``_async`` methods, which run a ``def`` in a thread.
+
+    Examples:
+        >>> orders = client.saga("order", [leasehold.SagaStep("charge", lambda task: "paid")])
+        >>> print(orders.run("order-42", {"item": "sku:7"}).state)
+        completed
     """
 
     __slots__ = ("_codec", "_handle", "_name", "_steps")
@@ -146,56 +163,91 @@ class Saga:
         """Runs the saga ``id`` until it is completed, compensated or failed.
 
         If the id exists, it waits until no other process runs that saga, and then continues it or
-        returns its outcome. The encoded input and results have at most 32 KiB together.
+        returns its outcome.
+
+        Args:
+            id: 1 to 256 bytes.
+            input: What every step receives. Encoded, it and the results have at most 32 KiB.
+
+        Raises:
+            InvalidInput: If the id exists with another input or other steps, or has values that
+                the codec cannot decode.
+            LockLost: If this process has lost the right to run the saga.
+
+        Examples:
+            >>> orders = client.saga("order", [leasehold.SagaStep("charge", lambda task: "paid")])
+            >>> orders.run("order-42", {"item": "sku:7"}).results
+            {'charge': 'paid'}
         """
-        return self._drive(self._start(id, input))
+        return _required(self._drive(self._handle, self._start(id, input)))
 
     async def run_async(self, id: str, input: object = None) -> SagaStatus:
         """Like ``run``, for asyncio."""
-        return await self._drive_async(self._start(id, input))
+        return _required(await self._drive_async(self._handle, self._start(id, input)))
 
     def resume(self, id: str) -> SagaStatus | None:
-        """Continues an existing saga. Returns ``None`` if another process runs it."""
-        try:
-            return self._drive(_protocol.resume_saga(id=require_str("id", id)))
-        except NotGranted:
-            return None
+        """Continues an existing saga like ``run``. Returns ``None`` if it is being run."""
+        with contextlib.suppress(NotGranted):
+            return self._drive(self._handle, _protocol.resume_saga(id=require_str("id", id)))
+        return None
 
     async def resume_async(self, id: str) -> SagaStatus | None:
         """Like ``resume``, for asyncio."""
-        try:
-            return await self._drive_async(_protocol.resume_saga(id=require_str("id", id)))
-        except NotGranted:
-            return None
+        resume = _protocol.resume_saga(id=require_str("id", id))
+        with contextlib.suppress(NotGranted):
+            return await self._drive_async(self._handle, resume)
+        return None
 
     def retry(self, id: str) -> SagaStatus:
         """Continues a failed saga, with new attempts for the compensation that failed."""
-        return self._drive(_protocol.retry_saga(id=require_str("id", id)))
+        return _required(self._drive(self._handle, _protocol.retry_saga(id=require_str("id", id))))
 
     async def retry_async(self, id: str) -> SagaStatus:
         """Like ``retry``, for asyncio."""
-        return await self._drive_async(_protocol.retry_saga(id=require_str("id", id)))
+        retry = _protocol.retry_saga(id=require_str("id", id))
+        return _required(await self._drive_async(self._handle, retry))
 
     def recover(self) -> builtins.list[SagaStatus]:
-        """Resumes each unfinished saga that no process runs. Call it at startup and regularly."""
-        ids = call(self._handle, _protocol.list_unfinished_sagas(), self._name)
-        return [status for id in ids if (status := self.resume(id)) is not None]
+        """Resumes each unfinished saga that no process runs. Call it at startup and regularly.
+
+        Returns the sagas that it has finished. One that cannot be continued is logged and skipped.
+
+        Examples:
+            >>> orders = client.saga("order", [leasehold.SagaStep("charge", lambda task: "paid")])
+            >>> orders.recover()
+            []
+        """
+        recovery = open_handle(self._handle, _protocol.open_saga_recovery(), self._name)
+        statuses = []
+        with contextlib.suppress(NotGranted):
+            while True:
+                # The core has logged the loss of a saga's lease.
+                with contextlib.suppress(LockLost):
+                    statuses.append(self._drive(recovery, _protocol.next_recovered_saga()))
+        return [status for status in statuses if status is not None]
 
     async def recover_async(self) -> builtins.list[SagaStatus]:
         """Like ``recover``, for asyncio."""
-        ids = await call_async(self._handle, _protocol.list_unfinished_sagas(), self._name)
-        return [status for id in ids if (status := await self.resume_async(id)) is not None]
+        recovery = open_handle(self._handle, _protocol.open_saga_recovery(), self._name)
+        statuses = []
+        with contextlib.suppress(NotGranted):
+            while True:
+                with contextlib.suppress(LockLost):
+                    statuses.append(
+                        await self._drive_async(recovery, _protocol.next_recovered_saga())
+                    )
+        return [status for status in statuses if status is not None]
 
     def status(self, id: str) -> SagaStatus | None:
         """Returns the status of a saga, or ``None`` if it does not exist or has expired."""
         found = call(self._handle, _protocol.get_saga_status(id=require_str("id", id)), self._name)
-        return None if found is None else self._status(found)
+        return self._status(found) if found else None
 
     async def status_async(self, id: str) -> SagaStatus | None:
         """Like ``status``, for asyncio."""
         request = _protocol.get_saga_status(id=require_str("id", id))
         found = await call_async(self._handle, request, self._name)
-        return None if found is None else self._status(found)
+        return self._status(found) if found else None
 
     def list(self) -> builtins.list[SagaStatus]:
         """Returns all sagas of this definition that have not expired, sorted by id."""
@@ -211,68 +263,63 @@ class Saga:
         for name, step in self._steps.items():
             names = step.locks(input) if callable(step.locks) else step.locks
             locks.append({"step": name, "names": require_strings(f"locks of step {name!r}", names)})
-        data = encode(self._codec, input) or b""
-        return _protocol.start_saga(id=require_str("id", id), input=data, locks=locks)
+        return _protocol.start_saga(
+            id=require_str("id", id), input=self._encode(input), locks=locks
+        )
 
-    def _drive(self, message: _protocol.Acquisition) -> SagaStatus:
+    def _drive(self, source: Handle, message: _protocol.Acquisition) -> SagaStatus | None:
         for step in self._steps.values():
             if is_async(step.action) or is_async(step.compensate):
                 raise TypeError(f"step {step.name!r} has an async def: use the _async methods")
-        with Claim(self._handle, self._name, message, Lease) as run:
+        with Claim(source, self._name, message, Lease) as run:
             with contextlib.suppress(NotGranted):
                 while True:
-                    self._attempt(self._next_task(run))
-            return self._status(run._call_local(_protocol.get_saga_run_status()))
+                    with self._next_task(run) as claim:
+                        self._attempt(claim)
+            return self._outcome(run)
 
-    async def _drive_async(self, message: _protocol.Acquisition) -> SagaStatus:
-        async with Claim(self._handle, self._name, message, Lease) as run:
+    async def _drive_async(
+        self, source: Handle, message: _protocol.Acquisition
+    ) -> SagaStatus | None:
+        async with Claim(source, self._name, message, Lease) as run:
             with contextlib.suppress(NotGranted):
                 while True:
-                    await self._attempt_async(self._next_task(run))
-            return self._status(run._call_local(_protocol.get_saga_run_status()))
-
-    def _next_task(self, run: Lease) -> Claim[MultiLease]:
-        return Claim(run._native.handle(), self._name, _protocol.next_saga_task(), MultiLease)
+                    with self._next_task(run) as claim:
+                        await self._attempt_async(claim)
+            return self._outcome(run)
 
     def _attempt(self, claim: Claim[MultiLease]) -> None:
-        task = None
-        try:
-            with claim as task:
-                function, context, is_compensation = self._prepare(task)
-                try:
-                    result = claim.call(function, context)
-                except Exception as error:
-                    report = _failure(error, isinstance(error, PermanentFailure))
-                else:
-                    report = self._success(None if is_compensation else result)
-                task._call(report)
-        except LockLost:
-            # The loss of a task is not an error. The next claim fails if the run cannot continue.
-            if task is None or task.lost_reason is None:
-                raise
+        with claim as task:
+            try:
+                function, context, encode = self._prepare(task)
+            except Exception as error:
+                task._call(_protocol.report_undecodable(error=thrown(error)))
+            else:
+                claim.run(task, function, context, encode=encode)
 
     async def _attempt_async(self, claim: Claim[MultiLease]) -> None:
-        task = None
+        async with claim as task:
+            try:
+                function, context, encode = self._prepare(task)
+            except Exception as error:
+                await task._call_async(_protocol.report_undecodable(error=thrown(error)))
+            else:
+                await claim.run_async(task, function, context, encode=encode)
+
+    @contextlib.contextmanager
+    def _next_task(self, run: Lease) -> Iterator[Claim[MultiLease]]:
+        """Ignores the error of a task. The next claim fails if the run cannot continue."""
+        claim = Claim(run._native.handle(), self._name, _protocol.next_saga_task(), MultiLease)
         try:
-            async with claim as task:
-                function, context, is_compensation = self._prepare(task)
-                try:
-                    result = await claim.call_async(function, context)
-                except Exception as error:
-                    report = _failure(error, isinstance(error, PermanentFailure))
-                else:
-                    report = self._success(None if is_compensation else result)
-                await task._call_async(report)
-        except LockLost:
-            if task is None or task.lost_reason is None:
+            yield claim
+        except Exception:
+            if claim.lease is None:
                 raise
 
-    def _prepare(self, task: MultiLease) -> tuple[Callable[..., object], SagaContext, bool]:
-        """Returns the function to call, its argument, and whether it is a compensation."""
+    def _prepare(self, task: MultiLease) -> tuple[Callable[..., object], SagaContext, Encoder]:
+        """Returns the function to call, its argument, and the encoder of its value."""
         details = task._call_local(_protocol.describe_saga_task())
         step = self._steps[details.step]
-        function = step.compensate if details.is_compensation else step.action
-        assert function is not None, "the core skips a step that has no compensation"
         context = SagaContext(
             saga_id=details.saga_id,
             step=details.step,
@@ -280,19 +327,21 @@ class Saga:
             idempotency_key=details.idempotency_key,
             action_key=details.action_key,
             fencing_token=details.fencing_token,
-            input=self._decode(details.input),
-            results={it.step: self._decode(it.value) for it in details.results},
+            input=decode(self._codec, details.input),
+            results={it.step: decode(self._codec, it.value) for it in details.results},
             locks={it.name: it.fencing_token for it in details.locks},
             leases=task,
         )
-        return function, context, details.is_compensation
+        if details.is_compensation:
+            return _required(step.compensate), context, discard
+        return step.action, context, self._encode
 
-    def _success(self, result: object) -> _Report:
-        try:
-            return _protocol.complete_saga_task(result=encode(self._codec, result))
-        except Exception as error:
-            # Another attempt would return the same kind of result.
-            return _failure(error, True)
+    def _encode(self, value: object) -> bytes | None:
+        return encode_checked(self._codec, value)[0]
+
+    def _outcome(self, run: Lease) -> SagaStatus | None:
+        outcome = run._call_local(_protocol.get_saga_outcome())
+        return self._status(outcome) if outcome else None
 
     def _status(self, status: records.SagaStatus) -> SagaStatus:
         return SagaStatus(
@@ -300,22 +349,20 @@ class Saga:
             state=status.state,
             step=status.step,
             attempts=status.attempts,
-            input=self._decode(status.input),
-            results={it.step: self._decode(it.value) for it in status.results},
             failed_step=status.failed_step,
             cause=status.cause,
             last_error=status.last_error,
+            _record=status,
+            _codec=self._codec,
         )
-
-    def _decode(self, data: bytes) -> Any:
-        return decode(self._codec, data or None)
 
     def __repr__(self) -> str:
         return f"<Saga {self._name!r}>"
 
 
-def _failure(error: Exception, permanent: bool) -> _Report:
-    return _protocol.fail_saga_task(error=describe(error), permanent=permanent)
+def _required(value: _T | None) -> _T:
+    assert value is not None, "the core rules that out"
+    return value
 
 
 def _step_spec(step: SagaStep) -> _protocol.SagaStepSpec:

@@ -66,6 +66,8 @@ class TestStore:
     def advance(self, duration: Duration) -> None:
         """Skips time. The renewals and expiries in between have happened when it returns.
 
+        A job then runs each tick that was skipped, in its own thread or task.
+
         Args:
             duration: The time to skip, in seconds, up to 365 days.
 

@@ -1,26 +1,24 @@
 //! The cache. Values are bytes, and a missing `value` means that the source has none.
 //!
-//! A wrapper needs one helper, and makes no other decisions:
+//! `produce` runs a loader or writer as `outcome.rs` describes. A wrapper makes no other decisions:
 //!
 //! ```text
-//! produce(lease, function):      # under the lease, which is always released at the end
-//!     try:    value = function(); lease.CacheStore(value); return value
-//!     except: unless the caller was cancelled, lease.CacheFail(error text); raise
-//!
 //! get_or_compute(key, loader):
-//!     if entry = cache.CacheGet(key):
-//!         if entry.stale and lease = cache.CacheBeginRefresh(key):
-//!             in the background, ignoring errors: produce(lease, loader)
-//!         return entry.value
-//!     miss = cache.CacheOpenMiss(key)
-//!     if lease = miss.CacheBeginLoad():
-//!         return produce(lease, loader)
-//!     return miss.CacheLoaded().value
+//!     entry = cache.CacheGet(key)
+//!     until there is an entry that can be decoded:
+//!         miss = cache.CacheOpenMiss(key)
+//!         if lease = miss.CacheBeginLoad(what could not be decoded):
+//!             return produce(lease, loader)
+//!         entry = miss.CacheLoaded()
+//!     if entry.stale and lease = cache.CacheBeginRefresh(key):
+//!         in the background, in the caller's context without its leases: produce(lease, loader)
+//!     return the decoded value
 //!
 //! write_through(key, writer):
 //!     return produce(cache.CacheBeginWrite(key), writer)
 //! ```
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::OnceLock;
 
 use futures_util::future::BoxFuture;
@@ -28,6 +26,7 @@ use leasehold::recipes::{Cache, CacheGuard, CacheLoad, CacheOptions};
 use leasehold::{Client, Error, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
+use super::outcome::Thrown;
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
 use crate::payload::Bytes;
@@ -36,6 +35,7 @@ use crate::{Handle, LeaseHandle};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.spec::<CacheOpen>();
+    visitor.spec::<CacheForFunction>();
     visitor.request::<CacheGet>();
     visitor.request::<CacheSet>();
     visitor.request::<CacheInvalidate>();
@@ -44,8 +44,6 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.request::<CacheLoaded>();
     visitor.acquisition::<CacheBeginRefresh>();
     visitor.acquisition::<CacheBeginWrite>();
-    visitor.request::<CacheStore>();
-    visitor.request::<CacheFail>();
 }
 
 impl Grant for CacheGuard {
@@ -56,10 +54,6 @@ impl Grant for CacheGuard {
     fn release(&self) -> BoxFuture<'_, ReleaseStatus> {
         Box::pin(CacheGuard::release(self))
     }
-}
-
-fn guard(handle: &Handle) -> Result<&CacheGuard> {
-    handle.get::<LeaseHandle>()?.downcast("the lease of a cache load or write")
 }
 
 /// Opens a cache on a client. Keep the handle, because it owns the local tier.
@@ -101,6 +95,26 @@ impl Spec for CacheOpen {
         options.wait = optional("wait", self.wait.as_ref())?;
         options.fail_open = self.fail_open.unwrap_or(base.fail_open);
         Ok(parent.with(parent.get::<Client>()?.cache(self.name, options)?))
+    }
+}
+
+/// Opens a cache's handle for memoizing one function. It never gets another function's values.
+#[apply(input)]
+struct CacheForFunction {
+    /// The function's name, which appears in log messages.
+    name: String,
+    /// Whatever else tells functions apart and is the same in every process. Only its hash is stored.
+    source: String,
+}
+
+impl Spec for CacheForFunction {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        // If a later Rust release hashes differently, values are only loaded again.
+        let mut hasher = DefaultHasher::new();
+        (&self.name, &self.source).hash(&mut hasher);
+        let name = &self.name[..self.name.floor_char_boundary(100)];
+        let function = format!("{name}#{:08x}", hasher.finish() as u32);
+        Ok(parent.with(parent.get::<Cache>()?.for_function(&function)))
     }
 }
 
@@ -180,12 +194,21 @@ impl Spec for CacheOpenMiss {
 /// Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
 /// value, which `CacheLoaded` then returns.
 #[apply(input)]
-struct CacheBeginLoad {}
+struct CacheBeginLoad {
+    /// The key's value, if the caller could not decode it. It is discarded first.
+    undecodable: Option<Bytes>,
+    /// The codec's error for that value.
+    error: Option<Thrown>,
+}
 
 impl Acquisition for CacheBeginLoad {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
         let miss = handle.get::<Miss>()?;
-        match handle.get::<Cache>()?.begin_load(&miss.key).await? {
+        let cache = handle.get::<Cache>()?;
+        if let Some((value, error)) = self.undecodable.zip(self.error) {
+            cache.discard(&miss.key, &value.0, &error.to_string()).await?;
+        }
+        match cache.begin_load(&miss.key).await? {
             CacheLoad::Guard(guard) => Ok(Some(LeaseHandle::new(*guard))),
             CacheLoad::Loaded(value) => {
                 miss.loaded.get_or_init(|| value);
@@ -232,36 +255,5 @@ struct CacheBeginWrite {
 impl Acquisition for CacheBeginWrite {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
         Ok(Some(LeaseHandle::new(handle.get::<Cache>()?.begin_write(&self.key).await?)))
-    }
-}
-
-/// Caches the value that was produced under a lease, or its absence. Returns false if the key was
-/// invalidated, written or taken over meanwhile. The caller returns its own value in either case.
-#[apply(input)]
-struct CacheStore {
-    value: Option<Bytes>,
-}
-
-impl Request for CacheStore {
-    type Response = bool;
-
-    async fn run(self, handle: Handle) -> Result<bool> {
-        guard(&handle)?.store(self.value.as_ref().map(|it| &it.0[..])).await
-    }
-}
-
-/// Reports that no value was produced under a lease. The client's callers that wait for the load fail
-/// too, and the error of a refresh is logged.
-#[apply(input)]
-struct CacheFail {
-    error: String,
-}
-
-impl Request for CacheFail {
-    type Response = ();
-
-    async fn run(self, handle: Handle) -> Result<()> {
-        guard(&handle)?.fail(&self.error);
-        Ok(())
     }
 }

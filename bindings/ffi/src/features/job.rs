@@ -2,7 +2,7 @@
 //!
 //! A wrapper opens a job with `OpenJob`, and repeats `JobNextTick` until that returns no lease. For
 //! `run_once`, it opens a job with `every` and sends `JobTryTick` once. With each lease, it sends
-//! `JobDescribeTick`, runs the user's function under the lease, sends `JobReport`, and releases it.
+//! `JobDescribeTick`, and runs the user's function as `outcome.rs` describes.
 
 use leasehold::recipes::{Job, Schedule, Tick};
 use leasehold::{Client, Error, Result};
@@ -20,7 +20,8 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.acquisition::<JobNextTick>();
     visitor.acquisition::<JobTryTick>();
     visitor.request::<JobDescribeTick>();
-    visitor.request::<JobReport>();
+    visitor.request::<JobStop>();
+    visitor.request::<JobCancel>();
     visitor.request::<JobLastRun>();
 }
 
@@ -81,7 +82,7 @@ impl Grant for Tick {
 }
 
 /// Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
-/// once the client is closed. An error is permanent.
+/// once the job is stopped or the client is closed. An error is permanent.
 #[apply(input)]
 struct JobNextTick {}
 
@@ -117,19 +118,28 @@ impl Request for JobDescribeTick {
     }
 }
 
-/// Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
-/// lease does not make it fail. A tick that is released without a report is abandoned.
+/// Ends a job's schedule, and lets a run in progress finish. It does not contact the store.
 #[apply(input)]
-struct JobReport {
-    /// The text of the function's error. Absent if it succeeded.
-    error: Option<String>,
-}
+struct JobStop {}
 
-impl Request for JobReport {
+impl Request for JobStop {
     type Response = ();
 
     async fn run(self, handle: Handle) -> Result<()> {
-        tick(&handle)?.report(self.error.as_deref()).await;
+        handle.get::<Job>()?.stop();
+        Ok(())
+    }
+}
+
+/// Like `JobStop`, but a run in progress is told that its lease is lost.
+#[apply(input)]
+struct JobCancel {}
+
+impl Request for JobCancel {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<Job>()?.cancel();
         Ok(())
     }
 }
@@ -145,6 +155,8 @@ enum JobStatus {
     Failed,
     /// The run reached the maximum run time.
     TimedOut,
+    /// The run was cancelled, or its client was closed before it had finished.
+    Cancelled,
     /// The run's lease ended without an outcome, for example because its process crashed.
     Abandoned,
 }
@@ -160,7 +172,7 @@ struct JobRun {
     finished_at: Option<Timestamp>,
     /// Whether the run is in progress, or how it ended.
     status: JobStatus,
-    /// The first 1,024 bytes of a failed run's error.
+    /// The type of a failed run's error. Its text is only logged, because it may contain secrets.
     error: Option<String>,
     /// The fencing token of the run's lease.
     fencing_token: u64,
@@ -179,6 +191,7 @@ impl From<leasehold::recipes::JobRun> for JobRun {
                 leasehold::recipes::JobStatus::Succeeded => JobStatus::Succeeded,
                 leasehold::recipes::JobStatus::Failed => JobStatus::Failed,
                 leasehold::recipes::JobStatus::TimedOut => JobStatus::TimedOut,
+                leasehold::recipes::JobStatus::Cancelled => JobStatus::Cancelled,
                 leasehold::recipes::JobStatus::Abandoned => JobStatus::Abandoned,
                 other => unknown_variant(other),
             },

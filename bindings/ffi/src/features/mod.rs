@@ -39,6 +39,7 @@ mod logs;
 mod manager;
 mod metrics;
 mod multi_lock;
+mod outcome;
 mod rate_limiter;
 mod registry;
 mod release_request;
@@ -67,6 +68,7 @@ features!(
     manager,
     metrics,
     multi_lock,
+    outcome,
     rate_limiter,
     registry,
     release_request,

@@ -21,7 +21,7 @@ fn resolve(locks: &[LockSpec], handle: &Handle) -> Result<MultiLock> {
     Ok(handle.get::<Client>()?.multi_lock(locks?))
 }
 
-/// Acquires all locks or none. Their own waits are ignored.
+/// Acquires all locks or none. The default `wait` is the shortest of their own.
 #[apply(input)]
 struct AcquireAll {
     locks: Vec<LockSpec>,

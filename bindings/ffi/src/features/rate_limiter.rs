@@ -12,6 +12,8 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.spec::<OpenRateLimiter>();
     visitor.request::<RateLimiterTryAcquire>();
     visitor.request::<RateLimiterAcquire>();
+    visitor.request::<RateLimiterPeek>();
+    visitor.request::<RateLimiterReset>();
 }
 
 /// Counts are signed in messages, so that the error for a negative one can name it.
@@ -51,7 +53,7 @@ impl Spec for OpenRateLimiter {
 /// A rate limiter's response to a request for permits.
 #[apply(record)]
 struct RateDecision {
-    /// Whether the permits were taken. A denied request takes none.
+    /// Whether the permits were available. A denied request takes none.
     allowed: bool,
     /// How many permits are available after this request.
     remaining: u64,
@@ -99,5 +101,33 @@ impl Request for RateLimiterAcquire {
         let (weight, wait) =
             (permits("weight", self.weight)?, optional("wait", self.wait.as_ref())?);
         Ok(handle.get::<RateLimiter>()?.acquire(weight, wait).await?.into())
+    }
+}
+
+/// Returns whether `weight` permits are available, without taking any.
+#[apply(input)]
+struct RateLimiterPeek {
+    weight: i64,
+}
+
+impl Request for RateLimiterPeek {
+    type Response = RateDecision;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<RateDecision> {
+        let weight = permits("weight", self.weight)?;
+        Ok(handle.get::<RateLimiter>()?.peek(weight).await?.into())
+    }
+}
+
+/// Frees all permits of a rate limiter.
+#[apply(input)]
+struct RateLimiterReset {}
+
+impl Request for RateLimiterReset {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<RateLimiter>()?.reset().await
     }
 }

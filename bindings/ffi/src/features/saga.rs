@@ -1,24 +1,22 @@
 //! Sagas.
 //!
-//! `OpenSaga` returns the definition's handle. `StartSaga`, `ResumeSaga` and `RetrySaga` return the
-//! lease of a run, which a wrapper drives in one way:
+//! `OpenSaga` returns the definition's handle. `StartSaga`, `ResumeSaga`, `RetrySaga` and
+//! `NextRecoveredSaga` return the lease of a run, which a wrapper drives in one way:
 //!
 //! ```text
 //! try:
-//!     while task := run.acquire(NextSagaTask):             # a multi-lock lease
-//!         try:
-//!             details = task.request(DescribeSagaTask)
-//!             call the step's action or compensation; cancel it if `task` is lost
-//!             task.request(CompleteSagaTask or FailSagaTask)
-//!         finally: task.release()                          # a loss of `task` is not an error
-//!     return run.request(GetSagaRunStatus)
+//!     while task := run.NextSagaTask:
+//!         run the function that task.DescribeSagaTask names, as `outcome.rs` describes
+//!         ignore its error: the next request fails if the run cannot continue
+//!     return run.GetSagaOutcome
 //! finally: run.release()
 //! ```
 
 use futures_util::future::BoxFuture;
-use leasehold::recipes::{Saga, SagaFailure, SagaRetry, SagaRun, SagaTask};
+use leasehold::recipes::{Saga, SagaRecovery, SagaRetry, SagaRun, SagaTask};
 use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
+use tokio::sync::OnceCell;
 
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
@@ -34,12 +32,11 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.acquisition::<RetrySaga>();
     visitor.request::<GetSagaStatus>();
     visitor.request::<ListSagas>();
-    visitor.request::<ListUnfinishedSagas>();
+    visitor.spec::<OpenSagaRecovery>();
+    visitor.acquisition::<NextRecoveredSaga>();
     visitor.acquisition::<NextSagaTask>();
-    visitor.request::<GetSagaRunStatus>();
+    visitor.request::<GetSagaOutcome>();
     visitor.request::<DescribeSagaTask>();
-    visitor.request::<CompleteSagaTask>();
-    visitor.request::<FailSagaTask>();
 }
 
 /// The state of a saga.
@@ -62,8 +59,8 @@ enum SagaState {
 struct SagaStepResult {
     /// The step's name.
     step: String,
-    /// What its action returned.
-    value: Bytes,
+    /// What its action returned, unless that was nothing.
+    value: Option<Bytes>,
 }
 
 /// A snapshot of one saga.
@@ -77,8 +74,8 @@ struct SagaStatus {
     step: Option<String>,
     /// The number of attempts of that action or compensation so far.
     attempts: u32,
-    /// The input with which it was started.
-    input: Bytes,
+    /// The input with which it was started, if it has one.
+    input: Option<Bytes>,
     /// The results of the actions that succeeded, in order.
     results: Vec<SagaStepResult>,
     /// The step whose action failed, which caused the compensation.
@@ -91,7 +88,8 @@ struct SagaStatus {
 
 impl From<leasehold::recipes::SagaStatus> for SagaStatus {
     fn from(status: leasehold::recipes::SagaStatus) -> Self {
-        let result = |(step, value)| SagaStepResult { step, value: Bytes(value) };
+        let result =
+            |(step, value): (_, Option<_>)| SagaStepResult { step, value: value.map(Bytes) };
         Self {
             id: status.id,
             state: match status.state {
@@ -104,7 +102,7 @@ impl From<leasehold::recipes::SagaStatus> for SagaStatus {
             },
             step: status.step,
             attempts: status.attempts,
-            input: Bytes(status.input),
+            input: status.input.map(Bytes),
             results: status.results.into_iter().map(result).collect(),
             failed_step: status.failed_step,
             cause: status.cause,
@@ -230,7 +228,7 @@ struct SagaStepLocks {
 #[apply(input)]
 struct StartSaga {
     id: String,
-    input: Bytes,
+    input: Option<Bytes>,
     locks: Vec<SagaStepLocks>,
 }
 
@@ -240,7 +238,8 @@ impl Acquisition for StartSaga {
         for SagaStepLocks { step, names } in self.locks {
             saga = saga.with_locks(&step, names)?;
         }
-        Ok(Some(LeaseHandle::new(saga.start(&self.id, self.input.0).await?)))
+        let input = self.input.as_ref().map(|bytes| &bytes.0[..]);
+        Ok(Some(LeaseHandle::new(saga.start(&self.id, input).await?)))
     }
 }
 
@@ -297,22 +296,30 @@ impl Request for ListSagas {
     }
 }
 
-/// Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
-/// and drive each run that it returns.
+/// Opens one pass over the unfinished sagas of a definition.
 #[apply(input)]
-struct ListUnfinishedSagas {}
+struct OpenSagaRecovery {}
 
-impl Request for ListUnfinishedSagas {
-    type Response = Vec<String>;
-    const CANCELLABLE: bool = true;
+impl Spec for OpenSagaRecovery {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        Ok(parent.with(OnceCell::<SagaRecovery>::new()))
+    }
+}
 
-    async fn run(self, handle: Handle) -> Result<Vec<String>> {
-        handle.get::<Saga>()?.unfinished().await
+/// Takes over the next saga of a recovery. Returns the lease of its run, or no lease after the last.
+#[apply(input)]
+struct NextRecoveredSaga {}
+
+impl Acquisition for NextRecoveredSaga {
+    async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
+        let saga = handle.get::<Saga>()?;
+        let recovery = handle.get::<OnceCell<SagaRecovery>>()?.get_or_try_init(|| saga.recovery());
+        Ok(recovery.await?.next().await?.map(LeaseHandle::new))
     }
 }
 
 /// Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
-/// previous task must have been released. The last parts of the lease are the context's `locks`.
+/// previous task's function must have ended, and its lease must have been released. The last parts of the lease are the context's `locks`.
 ///
 /// The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
 /// error: release it and request the next task, which fails if the run cannot continue.
@@ -325,15 +332,17 @@ impl Acquisition for NextSagaTask {
     }
 }
 
-/// Returns the status of a run's saga, without contacting the store.
+/// Returns the status of a run that has no more tasks, without contacting the store. It is absent only
+/// if a recovery has skipped the saga.
 #[apply(input)]
-struct GetSagaRunStatus {}
+struct GetSagaOutcome {}
 
-impl Request for GetSagaRunStatus {
-    type Response = SagaStatus;
+impl Request for GetSagaOutcome {
+    type Response = Option<SagaStatus>;
 
-    async fn run(self, handle: Handle) -> Result<SagaStatus> {
-        Ok(run_of(&handle)?.status().into())
+    async fn run(self, handle: Handle) -> Result<Option<SagaStatus>> {
+        let status = run_of(&handle)?.status();
+        Ok((!status.state.is_unfinished()).then(|| status.into()))
     }
 }
 
@@ -363,8 +372,8 @@ struct SagaContext {
     action_key: String,
     /// Greater than the tokens of all earlier attempts in this saga, unless the store issues none.
     fencing_token: Option<u64>,
-    /// The saga's input.
-    input: Bytes,
+    /// The saga's input, if it has one.
+    input: Option<Bytes>,
     /// The results of the actions that succeeded, in order. The step that failed has none, but is
     /// compensated too.
     results: Vec<SagaStepResult>,
@@ -381,9 +390,10 @@ impl Request for DescribeSagaTask {
 
     async fn run(self, handle: Handle) -> Result<SagaContext> {
         let task = task_of(&handle)?;
-        let result = |(step, value): (&str, &[u8])| SagaStepResult {
+        let copy = |value: &[u8]| Bytes(value.to_vec());
+        let result = |(step, value): (&str, Option<&[u8]>)| SagaStepResult {
             step: step.to_owned(),
-            value: Bytes(value.to_vec()),
+            value: value.map(copy),
         };
         let lock = |lease: &leasehold::Lease| SagaLock {
             name: lease.name().as_str().to_owned(),
@@ -397,45 +407,9 @@ impl Request for DescribeSagaTask {
             idempotency_key: task.idempotency_key(),
             action_key: task.action_key(),
             fencing_token: task.fencing_token().ok(),
-            input: Bytes(task.input().to_vec()),
+            input: task.input().map(copy),
             results: task.results().map(result).collect(),
             locks: task.locks().iter().map(lock).collect(),
         })
-    }
-}
-
-/// Reports that a task succeeded. It is ignored if the task's lease was lost.
-#[apply(input)]
-struct CompleteSagaTask {
-    /// Default: empty. The result of a compensation is ignored.
-    result: Option<Bytes>,
-}
-
-impl Request for CompleteSagaTask {
-    type Response = ();
-
-    async fn run(self, handle: Handle) -> Result<()> {
-        let result = self.result.map(|it| it.0).unwrap_or_default();
-        task_of(&handle)?.report(Ok(result)).await.map(drop)
-    }
-}
-
-/// Reports that a task failed. It is ignored if the task's lease was lost.
-#[apply(input)]
-struct FailSagaTask {
-    error: String,
-    /// Skips the remaining attempts.
-    permanent: Option<bool>,
-}
-
-impl Request for FailSagaTask {
-    type Response = ();
-
-    async fn run(self, handle: Handle) -> Result<()> {
-        let failure = match self.permanent {
-            Some(true) => SagaFailure::permanent(self.error),
-            _ => self.error.into(),
-        };
-        task_of(&handle)?.report(Err(failure)).await.map(drop)
     }
 }

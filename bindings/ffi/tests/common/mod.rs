@@ -18,10 +18,10 @@ pub fn open(parent: &Handle, name: &str, spec: Value) -> Result<Handle> {
     parent.open(name, &spec.to_string())
 }
 
-/// Sends the text in the field `value` or `input` as a byte string.
+/// Sends the text in the field `value`, `input` or `undecodable` as a byte string.
 fn encode(mut message: Value) -> Payload {
     let mut bytes = Vec::new();
-    for field in ["value", "input"] {
+    for field in ["value", "input", "undecodable"] {
         if let Some(text) = message[field].as_str() {
             bytes = text.into();
             message[field] = json!([0, bytes.len()]);

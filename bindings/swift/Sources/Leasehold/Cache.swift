@@ -5,6 +5,11 @@ internal import LeaseholdNative
 ///
 /// Nil means that the source has no value. An encoded value has at most 60 KiB. Reuse the cache, because
 /// it owns the local tier.
+///
+/// ```swift
+/// let users = try client.cache("users", of: String.self, ttl: .seconds(300))
+/// let name = try await users.getOrCompute("42") { "Ada" }
+/// ```
 public struct Cache<Value: Codable & Sendable>: Sendable {
     fileprivate let handle: Handle
     fileprivate let codec: any Codec
@@ -14,30 +19,39 @@ public struct Cache<Value: Codable & Sendable>: Sendable {
 
     /// Returns the cached value, or else calls `loader` and caches its result. Errors are not cached.
     ///
-    /// A stale value is returned immediately, and `loader` refreshes it in a background task whose error is
-    /// logged. The loader runs under a lease, whose loss is handled as in ``Lock/withLock(isolation:_:)``.
+    /// A stale value is returned immediately, and `loader` refreshes it in a background task, which has the
+    /// caller's task-local values and whose error is logged. A value that cannot be decoded is loaded again. The
+    /// loader runs under a lease, whose loss is handled as in ``Lock/withLock(isolation:_:)``.
     ///
     /// - Throws: The error of `loader` or the codec. ``LockError/Code/lockTimeout`` if the wait for another
-    ///   loader expires, ``LockError/Code/loadFailed`` if the loader of another call of this client fails, or
+    ///   loader expires, ``LockError/Code/loadFailed`` if the loader of another call of this client fails,
+    ///   ``LockError/Code/deadlock`` if the caller is the key's own loader or writer, or
     ///   ``LockError/Code/invalidInput`` if the key or the value is too long.
     public func getOrCompute(_ key: String, loader: @escaping @Sendable () async throws -> Value?) async throws -> Value? {
-        if let entry = try await handle.call(Messages.cacheGet(key: key), lock: name) {
-            if entry.stale, let lease = try await begin(Messages.cacheBeginRefresh(key: key), on: handle) {
-                Task { try? await produce(under: lease, isolation: nil, loader) }
+        var entry = try await handle.call(Messages.cacheGet(key: key), lock: name)
+        while true {
+            var load = Messages.cacheBeginLoad()
+            switch entry.map({ entry in Result { try entry.value.map(decode) } }) {
+            case .success(let value):
+                if entry?.stale == true { try await refresh(key, loader) }
+                return value
+            case .failure(let error):
+                load = Messages.cacheBeginLoad(error: Thrown(error), undecodable: entry?.value)
+            case nil:
+                break
             }
-            return try entry.value.map(decode)
+            let miss = try handle.open(Messages.cacheOpenMiss(key: key), lock: name)
+            if let lease = try await begin(load, on: miss) {
+                return try await produce(under: lease, isolation: nil, loader)
+            }
+            entry = try await miss.call(Messages.cacheLoaded(), lock: name)
         }
-        let miss = try handle.open(Messages.cacheOpenMiss(key: key), lock: name)
-        if let lease = try await begin(Messages.cacheBeginLoad(), on: miss) {
-            return try await produce(under: lease, isolation: nil, loader)
-        }
-        return try await miss.call(Messages.cacheLoaded(), lock: name).value.map(decode)
     }
 
     /// Removes the cached value, calls `writer` to update the source, and caches and returns its result.
     ///
-    /// Readers wait for the new value. If the writer fails, the key stays invalidated. The errors are those
-    /// of ``getOrCompute(_:loader:)``, and can occur after the source was updated.
+    /// Readers wait for the new value. If the writer fails or returns nil, the key stays invalidated. The errors
+    /// are those of ``getOrCompute(_:loader:)``, and can occur after the source was updated.
     @discardableResult
     public func writeThrough(
         _ key: String, isolation: isolated (any Actor)? = #isolation, writer: () async throws -> Value?
@@ -53,7 +67,7 @@ public struct Cache<Value: Codable & Sendable>: Sendable {
 
     /// Caches a value, or its absence. A load in progress cannot overwrite it.
     public func set(_ key: String, to value: Value?) async throws {
-        try await handle.call(Messages.cacheSet(key: key, value: encode(value)), lock: name)
+        try await handle.call(Messages.cacheSet(key: key, value: value.flatMap { try codec.encodeChecked($0) }), lock: name)
     }
 
     /// Removes a key's value. The result of a load in progress is not cached.
@@ -65,25 +79,26 @@ public struct Cache<Value: Codable & Sendable>: Sendable {
         try await handle.tryAcquire(message, lock: name) { $0 }
     }
 
-    private func produce(
-        under lease: LeaseState, isolation: isolated (any Actor)?, _ body: () async throws -> Value?
-    ) async throws -> Value? {
-        try await lease.run(isolation: isolation) {
-            do {
-                let value = try await body()
-                try await lease.handle.call(Messages.cacheStore(value: encode(value)), lock: name, cancellable: false)
-                return value
-            } catch {
-                // The other callers must not fail because this one was cancelled.
-                if !Task.isCancelled || !lease.native.isHeld() {
-                    _ = try? await lease.handle.call(Messages.cacheFail(error: "\(error)"), cancellable: false)
-                }
-                throw error
-            }
+    private func refresh(_ key: String, _ loader: @escaping @Sendable () async throws -> Value?) async throws {
+        guard let lease = try await begin(Messages.cacheBeginRefresh(key: key), on: handle) else { return }
+        Task {
+            // No enclosing body waits for this task. The core logs its error.
+            await Enclosing.$leases.withValue([]) { _ = try? await produce(under: lease, isolation: nil, loader) }
         }
     }
 
-    private func encode(_ value: Value?) throws -> Data? { try value.map { try codec.encode($0) } }
+    private func produce(
+        under lease: LeaseState, isolation: isolated (any Actor)?, _ body: () async throws -> Value?
+    ) async throws -> Value? {
+        var decoded: Value?
+        func encode(_ value: Value?) throws -> Data? {
+            let data = try value.map { try codec.encode($0) }
+            decoded = try data.map(decode)
+            return data
+        }
+        try await lease.runAndReport(isolation: isolation, encode: encode, body)
+        return decoded
+    }
 
     private func decode(_ data: Data) throws -> Value { try codec.decode(Value.self, from: data) }
 }

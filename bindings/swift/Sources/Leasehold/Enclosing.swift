@@ -1,7 +1,8 @@
 // The leases under which the caller runs.
 //
 // A closing client lets the work under a lease take further locks, and does not wait for the leases of the code that
-// closes it. The core decides that, from the leases that a message's handle has.
+// closes it. A recipe's body must not wait for its own lock. The core decides both, from the leases that a message's
+// handle has.
 
 internal import LeaseholdNative
 

@@ -61,8 +61,8 @@ extension Client {
     /// ```
     ///
     /// - Parameters:
-    ///   - locks: The locks. Their own waits are ignored.
-    ///   - wait: The total wait. The default is unlimited.
+    ///   - locks: The locks.
+    ///   - wait: The total wait. The default is the shortest of the locks' own.
     /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires. ``LockError/Code/invalidInput`` if
     ///   a name is repeated, a lock is invalid, or it belongs to another client.
     public func acquireAll(_ locks: [Lock], wait: Duration? = nil) async throws -> MultiLease {
@@ -112,7 +112,7 @@ extension Client {
     ///
     /// - Parameters:
     ///   - locks: Up to 1,000 locks of this client, in the order of the leases.
-    ///   - wait: The total wait. The default is unlimited.
+    ///   - wait: The total wait. The default is the shortest of the locks' own.
     ///   - isolation: The actor on which `body` runs. The default is the caller's.
     ///   - body: The work.
     /// - Throws: ``LockError/Code/lockTimeout`` if the wait expires, ``LockError/Code/lockLost`` if a lease was lost,

@@ -151,6 +151,15 @@ struct ServiceMetadataInput: Argument, Hashable {
     var json: String { object(["key": key.json, "value": value.json]) }
 }
 
+/// An error of the user's code.
+struct Thrown: Argument, Hashable {
+    /// The name of its class or type.
+    var typeName: String
+    var message: String
+
+    var json: String { object(["type_name": typeName.json, "message": message.json]) }
+}
+
 /// Encodes the messages to the native library.
 enum Messages {
     /// Creates an empty history.
@@ -190,6 +199,11 @@ enum Messages {
         Spec(name: "CacheOpen", json: object(["name": name.json, "ttl": ttl.json, "absent_ttl": absentTTL?.json, "fail_open": failOpen?.json, "lease_ttl": leaseTTL?.json, "load_timeout": loadTimeout?.json, "local_capacity": localCapacity?.json, "local_ttl": localTTL?.json, "stale_while_revalidate": staleWhileRevalidate?.json, "wait": wait?.json]))
     }
 
+    /// Opens a cache's handle for memoizing one function. It never gets another function's values.
+    static func cacheForFunction(name: String, source: String) -> Spec {
+        Spec(name: "CacheForFunction", json: object(["name": name.json, "source": source.json]))
+    }
+
     /// Returns a key's entry, or nothing on a miss. It does not wait for a loader.
     static func cacheGet(key: String) -> Request<CacheEntry?> {
         Request(name: "CacheGet", json: object(["key": key.json]))
@@ -212,8 +226,8 @@ enum Messages {
 
     /// Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
     /// value, which `CacheLoaded` then returns.
-    static func cacheBeginLoad() -> Acquisition {
-        Acquisition(name: "CacheBeginLoad", json: object([:]))
+    static func cacheBeginLoad(error: Thrown? = nil, undecodable: Data? = nil) -> Acquisition {
+        Acquisition(name: "CacheBeginLoad", json: object(["error": error?.json, "undecodable": undecodable?.json]), bytes: undecodable)
     }
 
     /// Returns the value of a miss for which `CacheBeginLoad` has returned no lease.
@@ -231,18 +245,6 @@ enum Messages {
     /// lease. Release the lease even if it was lost, because that invalidates the key if necessary.
     static func cacheBeginWrite(key: String) -> Acquisition {
         Acquisition(name: "CacheBeginWrite", json: object(["key": key.json]))
-    }
-
-    /// Caches the value that was produced under a lease, or its absence. Returns false if the key was
-    /// invalidated, written or taken over meanwhile. The caller returns its own value in either case.
-    static func cacheStore(value: Data? = nil) -> Request<Bool> {
-        Request(name: "CacheStore", json: object(["value": value?.json]), bytes: value)
-    }
-
-    /// Reports that no value was produced under a lease. The client's callers that wait for the load fail
-    /// too, and the error of a refresh is logged.
-    static func cacheFail(error: String) -> Request<Empty> {
-        Request(name: "CacheFail", json: object(["error": error.json]))
     }
 
     /// Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
@@ -434,7 +436,7 @@ enum Messages {
     }
 
     /// Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
-    /// once the client is closed. An error is permanent.
+    /// once the job is stopped or the client is closed. An error is permanent.
     static func jobNextTick() -> Acquisition {
         Acquisition(name: "JobNextTick", json: object([:]))
     }
@@ -449,10 +451,14 @@ enum Messages {
         Request(name: "JobDescribeTick", json: object([:]))
     }
 
-    /// Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
-    /// lease does not make it fail. A tick that is released without a report is abandoned.
-    static func jobReport(error: String? = nil) -> Request<Empty> {
-        Request(name: "JobReport", json: object(["error": error?.json]))
+    /// Ends a job's schedule, and lets a run in progress finish. It does not contact the store.
+    static func jobStop() -> Request<Empty> {
+        Request(name: "JobStop", json: object([:]))
+    }
+
+    /// Like `JobStop`, but a run in progress is told that its lease is lost.
+    static func jobCancel() -> Request<Empty> {
+        Request(name: "JobCancel", json: object([:]))
     }
 
     /// Returns the most recent run of a job, if it has run, through a client or a job.
@@ -581,7 +587,7 @@ enum Messages {
         Request(name: "GetStats", json: object([:]))
     }
 
-    /// Acquires all locks or none. Their own waits are ignored.
+    /// Acquires all locks or none. The default `wait` is the shortest of their own.
     static func acquireAll(locks: [LockSpec], tryOnly: Bool? = nil, wait: String? = nil) -> Acquisition {
         Acquisition(name: "AcquireAll", json: object(["locks": locks.json, "try_only": tryOnly?.json, "wait": wait?.json]))
     }
@@ -594,6 +600,31 @@ enum Messages {
     /// Returns one result per requested lock, for the lease of `TryAcquireEach`.
     static func eachResults() -> Request<[EachResult]> {
         Request(name: "EachResults", json: object([:]))
+    }
+
+    /// Reports that the function returned, even if its lease was lost or its caller cancelled meanwhile.
+    static func reportValue(value: Data? = nil) -> Request<Empty> {
+        Request(name: "ReportValue", json: object(["value": value?.json]), bytes: value)
+    }
+
+    /// Reports that the function failed.
+    static func reportError(error: Thrown, permanent: Bool) -> Request<Empty> {
+        Request(name: "ReportError", json: object(["error": error.json, "permanent": permanent.json]))
+    }
+
+    /// Reports that the function returned a value that cannot be encoded.
+    static func reportUnencodable(error: Thrown) -> Request<Empty> {
+        Request(name: "ReportUnencodable", json: object(["error": error.json]))
+    }
+
+    /// Reports that a stored value that the function needs cannot be decoded.
+    static func reportUndecodable(error: Thrown) -> Request<Empty> {
+        Request(name: "ReportUndecodable", json: object(["error": error.json]))
+    }
+
+    /// Reports that the function ended early, because its caller was cancelled or its lease was lost.
+    static func reportCancelled() -> Request<Empty> {
+        Request(name: "ReportCancelled", json: object([:]))
     }
 
     /// Opens a rate limiter on a client. It admits `limit` permits per `window`.
@@ -610,6 +641,16 @@ enum Messages {
     /// available within `wait`. Without `wait`, it waits forever.
     static func rateLimiterAcquire(weight: Int, wait: String? = nil) -> Request<RateDecision> {
         Request(name: "RateLimiterAcquire", json: object(["weight": weight.json, "wait": wait?.json]))
+    }
+
+    /// Returns whether `weight` permits are available, without taking any.
+    static func rateLimiterPeek(weight: Int) -> Request<RateDecision> {
+        Request(name: "RateLimiterPeek", json: object(["weight": weight.json]))
+    }
+
+    /// Frees all permits of a rate limiter.
+    static func rateLimiterReset() -> Request<Empty> {
+        Request(name: "RateLimiterReset", json: object([:]))
     }
 
     /// Registers an instance of a service, and always returns a lease. Releasing it deregisters.
@@ -661,8 +702,8 @@ enum Messages {
 
     /// Starts a saga through its definition, and always returns the lease of its run. If the id exists,
     /// it waits until no other process runs that saga, and continues it.
-    static func startSaga(id: String, input: Data, locks: [SagaStepLocks]) -> Acquisition {
-        Acquisition(name: "StartSaga", json: object(["id": id.json, "input": input.json, "locks": locks.json]), bytes: input)
+    static func startSaga(id: String, locks: [SagaStepLocks], input: Data? = nil) -> Acquisition {
+        Acquisition(name: "StartSaga", json: object(["id": id.json, "locks": locks.json, "input": input?.json]), bytes: input)
     }
 
     /// Takes over a saga through its definition. Returns the lease of its run, or no lease if another
@@ -686,14 +727,18 @@ enum Messages {
         Request(name: "ListSagas", json: object([:]))
     }
 
-    /// Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
-    /// and drive each run that it returns.
-    static func listUnfinishedSagas() -> Request<[String]> {
-        Request(name: "ListUnfinishedSagas", json: object([:]))
+    /// Opens one pass over the unfinished sagas of a definition.
+    static func openSagaRecovery() -> Spec {
+        Spec(name: "OpenSagaRecovery", json: object([:]))
+    }
+
+    /// Takes over the next saga of a recovery. Returns the lease of its run, or no lease after the last.
+    static func nextRecoveredSaga() -> Acquisition {
+        Acquisition(name: "NextRecoveredSaga", json: object([:]))
     }
 
     /// Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
-    /// previous task must have been released. The last parts of the lease are the context's `locks`.
+    /// previous task's function must have ended, and its lease must have been released. The last parts of the lease are the context's `locks`.
     /// 
     /// The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
     /// error: release it and request the next task, which fails if the run cannot continue.
@@ -701,24 +746,15 @@ enum Messages {
         Acquisition(name: "NextSagaTask", json: object([:]))
     }
 
-    /// Returns the status of a run's saga, without contacting the store.
-    static func getSagaRunStatus() -> Request<SagaStatus> {
-        Request(name: "GetSagaRunStatus", json: object([:]))
+    /// Returns the status of a run that has no more tasks, without contacting the store. It is absent only
+    /// if a recovery has skipped the saga.
+    static func getSagaOutcome() -> Request<SagaStatus?> {
+        Request(name: "GetSagaOutcome", json: object([:]))
     }
 
     /// Describes a task, without contacting the store.
     static func describeSagaTask() -> Request<SagaContext> {
         Request(name: "DescribeSagaTask", json: object([:]))
-    }
-
-    /// Reports that a task succeeded. It is ignored if the task's lease was lost.
-    static func completeSagaTask(result: Data? = nil) -> Request<Empty> {
-        Request(name: "CompleteSagaTask", json: object(["result": result?.json]), bytes: result)
-    }
-
-    /// Reports that a task failed. It is ignored if the task's lease was lost.
-    static func failSagaTask(error: String, permanent: Bool? = nil) -> Request<Empty> {
-        Request(name: "FailSagaTask", json: object(["error": error.json, "permanent": permanent?.json]))
     }
 
     /// Creates a tracer.

@@ -11,6 +11,11 @@ public enum RateAlgorithm: String, Sendable, CaseIterable {
 /// Bounds how many permits all clients together can take per window.
 ///
 /// A request takes all of its weight or nothing. A call that fails or is cancelled may have taken its permits.
+///
+/// ```swift
+/// let limiter = try client.rateLimiter("api:alice", limit: 100, window: .seconds(60))
+/// if try await !limiter.tryAcquire().allowed { print("too many requests") }
+/// ```
 public struct RateLimiter: Sendable {
     fileprivate let handle: Handle
 
@@ -31,6 +36,16 @@ public struct RateLimiter: Sendable {
     @discardableResult
     public func acquire(weight: Int = 1, wait: Duration? = nil) async throws -> RateDecision {
         try await handle.call(Messages.rateLimiterAcquire(weight: weight, wait: wait?.text), lock: name)
+    }
+
+    /// Like ``tryAcquire(weight:)``, but takes nothing.
+    public func peek(weight: Int = 1) async throws -> RateDecision {
+        try await handle.call(Messages.rateLimiterPeek(weight: weight), lock: name)
+    }
+
+    /// Frees all permits, for example after a successful login. It never fails open.
+    public func reset() async throws {
+        try await handle.call(Messages.rateLimiterReset(), lock: name)
     }
 }
 

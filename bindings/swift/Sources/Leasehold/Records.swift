@@ -233,7 +233,7 @@ public struct JobRun: Sendable, Hashable {
     public let finishedAt: Date?
     /// Whether the run is in progress, or how it ended.
     public let status: JobStatus
-    /// The first 1,024 bytes of a failed run's error.
+    /// The type of a failed run's error. Its text is only logged, because it may contain secrets.
     public let error: String?
     /// The fencing token of the run's lease.
     public let fencingToken: Int
@@ -251,6 +251,8 @@ public enum JobStatus: String, Sendable, CaseIterable {
     case failed = "failed"
     /// The run reached the maximum run time.
     case timedOut = "timed_out"
+    /// The run was cancelled, or its client was closed before it had finished.
+    case cancelled = "cancelled"
     /// The run's lease ended without an outcome, for example because its process crashed.
     case abandoned = "abandoned"
 }
@@ -462,7 +464,7 @@ struct MetricSeries: Sendable, Hashable {
 
 /// A rate limiter's response to a request for permits.
 public struct RateDecision: Sendable, Hashable {
-    /// Whether the permits were taken. A denied request takes none.
+    /// Whether the permits were available. A denied request takes none.
     public let allowed: Bool
     /// How many permits are available after this request.
     public let remaining: Int
@@ -533,8 +535,8 @@ public struct SagaContext: Sendable, Hashable {
     public let actionKey: String
     /// Greater than the tokens of all earlier attempts in this saga, unless the store issues none.
     public let fencingToken: Int?
-    /// The saga's input.
-    public let input: Data
+    /// The saga's input, if it has one.
+    public let input: Data?
     /// The results of the actions that succeeded, in order. The step that failed has none, but is
     /// compensated too.
     public let results: [SagaStepResult]
@@ -574,8 +576,8 @@ public struct SagaStatus: Sendable, Hashable {
     public let step: String?
     /// The number of attempts of that action or compensation so far.
     public let attempts: Int
-    /// The input with which it was started.
-    public let input: Data
+    /// The input with which it was started, if it has one.
+    public let input: Data?
     /// The results of the actions that succeeded, in order.
     public let results: [SagaStepResult]
     /// The step whose action failed, which caused the compensation.
@@ -590,8 +592,8 @@ public struct SagaStatus: Sendable, Hashable {
 public struct SagaStepResult: Sendable, Hashable {
     /// The step's name.
     public let step: String
-    /// What its action returned.
-    public let value: Data
+    /// What its action returned, unless that was nothing.
+    public let value: Data?
 }
 
 /// A live instance of a service.

@@ -5,6 +5,11 @@ internal import LeaseholdNative
 ///
 /// Progress is kept in the store, so ``recover()`` in any process can finish a saga whose process crashed or
 /// whose task was cancelled. The input and all results together have at most 32 KiB.
+///
+/// ```swift
+/// let orders = try client.saga("order", steps: [SagaStep<String>("charge") { print($0.input) }])
+/// print(try await orders.run("order-42", input: "sku:7").state)
+/// ```
 public struct Saga<Input: Codable & Sendable>: Sendable {
     fileprivate let handle: Handle
     fileprivate let steps: [SagaStep<Input>]
@@ -17,12 +22,13 @@ public struct Saga<Input: Codable & Sendable>: Sendable {
     ///
     /// If the id exists, it waits until no other process runs that saga, and continues it or returns its outcome.
     ///
-    /// - Throws: ``LockError/Code/invalidInput`` if the definition, the id or the input is invalid, or
+    /// - Throws: ``LockError/Code/invalidInput`` if the definition, the id or the input is invalid or the
+    ///   saga has values that cannot be decoded, or
     ///   ``LockError/Code/lockLost`` if this process has lost the right to run the saga.
     public func run(_ id: String, input: Input) async throws -> SagaStatus {
         let locks = steps.map { SagaStepLocks(step: $0.spec.name, names: $0.locks(input)) }
-        let message = Messages.startSaga(id: id, input: try codec.encode(input), locks: locks)
-        return try await drive(handle.acquire(message, lock: name) { $0 })
+        let message = Messages.startSaga(id: id, locks: locks, input: try codec.encodeChecked(input))
+        return try await finish(handle.acquire(message, lock: name) { $0 })
     }
 
     /// Takes over a saga, and runs it to its end. Returns nil if another process runs it.
@@ -33,17 +39,18 @@ public struct Saga<Input: Codable & Sendable>: Sendable {
 
     /// Continues the compensation of a saga in the state ``SagaState/failed``.
     public func retry(_ id: String) async throws -> SagaStatus {
-        try await drive(handle.acquire(Messages.retrySaga(id: id), lock: name) { $0 })
+        try await finish(handle.acquire(Messages.retrySaga(id: id), lock: name) { $0 })
     }
 
-    /// Resumes each unfinished saga that no process runs, and returns their outcomes.
+    /// Resumes each unfinished saga that no process runs. Call it at startup, and then periodically.
     ///
-    /// Call it at startup, and then periodically.
+    /// - Returns: The sagas that it has finished. One that cannot be continued is logged and skipped.
     @discardableResult
     public func recover() async throws -> [SagaStatus] {
         var statuses: [SagaStatus] = []
-        for id in try await handle.call(Messages.listUnfinishedSagas(), lock: name) {
-            if let status = try await resume(id) { statuses.append(status) }
+        let recovery = try handle.open(Messages.openSagaRecovery(), lock: name)
+        while let run = try await recovery.tryAcquire(Messages.nextRecoveredSaga(), lock: name, wrap: { $0 }) {
+            if let status = try await drive(run) { statuses.append(status) }
         }
         return statuses
     }
@@ -58,16 +65,19 @@ public struct Saga<Input: Codable & Sendable>: Sendable {
         try await handle.call(Messages.listSagas(), lock: name)
     }
 
-    private func drive(_ run: LeaseState) async throws -> SagaStatus {
+    private func finish(_ run: LeaseState) async throws -> SagaStatus {
+        guard let status = try await drive(run) else { throw LockError(.internalError, "internal error: the saga is unfinished") }
+        return status
+    }
+
+    /// Returns nil only for a saga that a recovery has skipped.
+    private func drive(_ run: LeaseState) async throws -> SagaStatus? {
         do {
             while let task = try await run.handle.tryAcquire(Messages.nextSagaTask(), lock: name, wrap: { $0 }) {
-                do {
-                    try await task.run(isolation: nil) { try await perform(task) }
-                } catch LockError.Code.lockLost where task.lostReason != nil {
-                    // The attempt has failed. The request for the next task fails if the run cannot continue.
-                }
+                // The next request fails if the run cannot continue.
+                try? await task.runAndReport(isolation: nil, encode: { try $0() }) { try await perform(task) }
             }
-            let status = try run.handle.callLocal(Messages.getSagaRunStatus(), lock: name)
+            let status = try run.handle.callLocal(Messages.getSagaOutcome(), lock: name)
             _ = await run.release()
             return status
         } catch {
@@ -76,29 +86,19 @@ public struct Saga<Input: Codable & Sendable>: Sendable {
         }
     }
 
-    /// Calls a task's action or compensation, and reports the outcome.
-    private func perform(_ task: LeaseState) async throws {
+    /// Calls a task's action or compensation.
+    private func perform(_ task: LeaseState) async throws -> StepResult {
         let context = try task.handle.callLocal(Messages.describeSagaTask(), lock: name)
-        let report: Request<Empty>
-        do {
-            // The task's own lease and the saga's precede those of the locks.
-            let leases = Array(task.split().suffix(context.locks.count))
-            let input = try codec.decode(Input.self, from: context.input)
-            let result = try await call(SagaAttempt(context: context, codec: codec, input: input, leases: leases))
-            report = Messages.completeSagaTask(result: result)
-        } catch let error where !error.isCancellationOfCurrentTask {
-            report = Messages.failSagaTask(error: "\(error)", permanent: error is PermanentFailure)
+        guard let step = steps.first(where: { $0.spec.name == context.step }) else {
+            throw LockError(.internalError, "internal error: the saga has no step \(context.step.debugDescription)")
         }
-        try await task.handle.call(report, lock: name, cancellable: false)
-    }
-
-    private func call(_ attempt: SagaAttempt<Input>) async throws -> Data? {
-        guard let step = steps.first(where: { $0.spec.name == attempt.step }) else {
-            throw LockError(.internalError, "internal error: the saga has no step \(attempt.step.debugDescription)")
-        }
-        guard attempt.context.isCompensation else { return try await step.action(attempt) }
+        // The task's own lease and the saga's precede those of the locks.
+        let leases = Array(task.split().suffix(context.locks.count))
+        let input = try decoding { try codec.decodeStored(Input.self, from: context.input) }
+        let attempt = SagaAttempt(context: context, codec: codec, input: input, leases: leases)
+        guard context.isCompensation else { return try await step.action(attempt) }
         try await step.compensate?(attempt)
-        return nil
+        return { nil }
     }
 }
 

@@ -32,12 +32,14 @@ public struct SagaRetry: Sendable, Hashable {
     }
 }
 
+/// Encodes what an action has returned. That is a step of its own, because its failure does not repeat the action.
+typealias StepResult = () throws -> Data?
+
 /// One step of a ``Saga``. Its action and compensation can be repeated, so they must be idempotent.
 public struct SagaStep<Input: Sendable>: Sendable {
     let spec: SagaStepSpec
     let locks: @Sendable (Input) -> [String]
-    /// Returns the encoded result, or nil if the action has none.
-    private(set) var action: @Sendable (SagaAttempt<Input>) async throws -> Data?
+    private(set) var action: @Sendable (SagaAttempt<Input>) async throws -> StepResult
     let compensate: (@Sendable (SagaAttempt<Input>) async throws -> Void)?
 
     /// Creates a step whose action has no result.
@@ -45,7 +47,8 @@ public struct SagaStep<Input: Sendable>: Sendable {
     /// - Parameters:
     ///   - name: The step's name, which is unique within the saga.
     ///   - locks: Returns the names of the locks that the step needs for an input.
-    ///   - timeout: The time after which an attempt is cancelled and has failed. The default is 60 s.
+    ///   - timeout: The time after which an attempt is cancelled and has failed. The default is 60 s. An action
+    ///     that returns all the same is compensated, and is not repeated.
     ///   - lockWait: How long an attempt waits for its locks. The default is 60 s.
     ///   - retry: The retry policy of the action.
     ///   - compensationRetry: The retry policy of the compensation.
@@ -65,7 +68,7 @@ public struct SagaStep<Input: Sendable>: Sendable {
         self.compensate = compensate
         self.action = { attempt in
             try await action(attempt)
-            return nil
+            return { nil }
         }
     }
 
@@ -83,11 +86,7 @@ public struct SagaStep<Input: Sendable>: Sendable {
             releaseEarly: releaseEarly, action: { _ in }, compensate: compensate)
         self.action = { attempt in
             let result = try await action(attempt)
-            do {
-                return try attempt.codec.encode(result)
-            } catch {
-                throw PermanentFailure("cannot encode the result of step \(name.debugDescription): \(error)")
-            }
+            return { try attempt.codec.encodeChecked(result) }
         }
     }
 }
@@ -116,15 +115,18 @@ public struct SagaAttempt<Input: Sendable>: Sendable {
     public var fencingToken: Int? { context.fencingToken }
 
     /// Returns the result of a step, or nil if its action has not succeeded or has no result.
+    ///
+    /// - Throws: If the result cannot be decoded. Do not catch that: it leaves the saga to a process that can, and
+    ///   uses no attempt.
     public func result<Output: Decodable>(of step: String, as type: Output.Type = Output.self) throws -> Output? {
-        try context.results.decode(step, with: codec)
+        try decoding { try context.results.decode(step, with: codec) }
     }
 }
 
 extension SagaStatus {
     /// Decodes the input. Pass the saga's codec if it is not the default.
     public func input<Input: Decodable>(as type: Input.Type, codec: any Codec = JSONCodec()) throws -> Input {
-        try codec.decode(type, from: input)
+        try codec.decodeStored(type, from: input)
     }
 
     /// Decodes the result of a step. Returns nil if its action has not succeeded or has no result.
@@ -137,7 +139,11 @@ extension SagaStatus {
 
 extension [SagaStepResult] {
     fileprivate func decode<Output: Decodable>(_ step: String, with codec: any Codec) throws -> Output? {
-        guard let data = first(where: { $0.step == step })?.value, !data.isEmpty else { return nil }
+        guard let data = first(where: { $0.step == step })?.value else { return nil }
         return try codec.decode(Output.self, from: data)
     }
+}
+
+func decoding<Value>(_ decode: () throws -> Value) throws -> Value {
+    do { return try decode() } catch { throw Undecodable(cause: error) }
 }

@@ -23,18 +23,8 @@ public struct Tick: Sendable {
         lease = Lease(state)
     }
 
-    /// Runs `body` under the lease, and records its outcome. A run that is cancelled counts as abandoned.
     fileprivate func run(isolation: isolated (any Actor)?, _ body: (Tick) async throws -> Void) async throws {
-        let handle = lease.state.handle
-        try await lease.state.run(isolation: isolation) {
-            do {
-                try await body(self)
-            } catch let error where !error.isCancellationOfCurrentTask {
-                _ = try? await handle.call(Messages.jobReport(error: "\(error)"), cancellable: false)
-                throw error
-            }
-            try await handle.call(Messages.jobReport(), cancellable: false)
-        }
+        try await lease.state.runAndReport(isolation: isolation, encode: { nil }) { try await body(self) }
     }
 }
 
@@ -49,10 +39,10 @@ public struct ScheduledJob: Sendable {
     /// The name of the job and of its lock.
     public let name: String
 
-    /// Runs `body` for each tick that this process claims, until the task is cancelled or the client is closed.
+    /// Runs `body` for each tick that this process claims, until the job is stopped or the client is closed.
     ///
-    /// The body is cancelled if its lease is lost, as at `maxRunTime`. A run that fails is logged and
-    /// recorded, and the schedule continues, as it does after a store outage.
+    /// The body is cancelled with the calling task, and if its lease is lost, as at `maxRunTime`. A run that
+    /// fails is logged and recorded, and the schedule continues, as it does after a store outage.
     ///
     /// - Throws: `CancellationError`, ``LockError/Code/unsupported`` if the store has no key-value API, or
     ///   a permanent store error.
@@ -60,10 +50,22 @@ public struct ScheduledJob: Sendable {
         while let tick = try await handle.tryAcquire(Messages.jobNextTick(), lock: name, wrap: Tick.init) {
             do {
                 try await tick.run(isolation: isolation, body)
+            } catch LockError.Code.lockLost where tick.lease.state.lostReason != nil {
+                // The core has logged why the lease was lost.
             } catch let error where !error.isCancellationOfCurrentTask {
                 LeaseholdLog.warn("a run of job \(name.debugDescription) failed: \(error)")
             }
         }
+    }
+
+    /// Ends the schedule for good, without waiting. A run in progress finishes, and ``run(isolation:_:)`` returns after it.
+    public func stop() {
+        _ = handle.callInfallible(Messages.jobStop())
+    }
+
+    /// Like ``stop()``, but cancels a run in progress. The lock stays held until the run has ended.
+    public func cancel() {
+        _ = handle.callInfallible(Messages.jobCancel())
     }
 }
 

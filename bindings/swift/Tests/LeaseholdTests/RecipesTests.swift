@@ -3,6 +3,8 @@ import XCTest
 @testable import Leasehold
 
 final class RecipesTests: XCTestCase {
+    @TaskLocal private static var tenant = "public"
+
     /// Starts `call`, and cancels it after it has entered the body that it is given.
     private func cancelInBody(
         _ call: @escaping @Sendable (@escaping @Sendable () async throws -> Void) async throws -> Void
@@ -19,13 +21,13 @@ final class RecipesTests: XCTestCase {
         _ = try await failure(CancellationError.self) { try await task.value }
     }
 
-    func testCancellingAJobAbandonsItsRun() async throws {
+    func testCancellingItsTaskCancelsARun() async throws {
         let client = try Client(url: "memory://")
         try await cancelInBody { body in
             try await client.scheduled("job", every: .seconds(1), ttl: oneHour).run { _ in try await body() }
         }
         try await client.waitUntilUnused("job")
-        try expect(await client.lastRun("job")?.status, .abandoned)
+        try expect(await client.lastRun("job")?.status, .cancelled)
     }
 
     func testClosingTheClientEndsAJob() async throws {
@@ -66,6 +68,15 @@ final class RecipesTests: XCTestCase {
         }
         mayFinish.withLock { $0 = true }
         try await eventually("the new value") { try await cache.get("k") == 2 }
+    }
+
+    func testARefreshHasItsCallersTaskLocals() async throws {
+        let cache = try Client(url: "memory://").cache("c", of: String.self, ttl: .milliseconds(20), staleWhileRevalidate: oneHour)
+        try await cache.set("k", to: "old")
+        try await Self.$tenant.withValue("acme") {
+            try await eventually("a refresh") { try await cache.getOrCompute("k") { Self.tenant } != "old" }
+        }
+        try expect(await cache.get("k"), "acme")
     }
 
     func testValuesAreJSONUnlessTheCodecIsReplaced() async throws {
@@ -125,7 +136,7 @@ final class RecipesTests: XCTestCase {
         let saga = try Client(url: "memory://").saga("s", steps: [step])
         try expect(await saga.run("x", input: 0).state, .failed)
         let status = try await saga.status("x")
-        try expect([status?.cause, status?.lastError], ["declined", "no refund"])
+        try expect([status?.cause, status?.lastError], ["TestFailure: declined", "PermanentFailure: no refund"])
         isBroken.withLock { $0 = false }
         try expect(await saga.retry("x").state, .compensated)
     }

@@ -152,7 +152,8 @@ actor Runner {
         case "leader": try expect(matches(await client.election(name).leader(), step), true)
         case "count_down": return String(try await latch(step).countDown(by: step.count ?? 1))
         case "count": return String(try await latch(step).count())
-        case "rate", "run_once", "last_run", "schedule", "cached", "write_through", "invalidate", "saga", "instances":
+        case "rate", "peek", "reset", "run_once", "last_run", "schedule", "cached", "write_through", "invalidate", "saga",
+            "recover", "instances":
             return try await client.performRecipe(step)
         case "register": return try await keep(client.service(name).register(id: who, metadata: step.metadata), as: who)
         case "watch":

@@ -86,7 +86,7 @@ struct Step: Decodable {
     }
 
     let `do`: String
-    let who, lock, value, note, holder, url, onUnavailable, algorithm, cron: String?
+    let who, lock, value, note, holder, url, onUnavailable, algorithm, cron, function: String?
     let client, latch, parties, ttl, wait, maxHold, minHold, maxQueue, priority, deadlockPriority: Int?
     let permits, capacity, owner, min, count, waiting, period: Int?
     let renew, read, batched: Bool?

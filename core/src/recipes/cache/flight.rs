@@ -21,10 +21,13 @@ use crate::{Lease, Name, Result};
 /// A loader's value, or its error.
 type Loaded = Result<Option<Vec<u8>>>;
 
+/// A key's name, and the function that loads it if that is named.
+type Load = (Name, Option<Arc<str>>);
+
 /// The loads of one client that callers can still join.
 #[derive(Default)]
 pub(super) struct Flights {
-    open: Mutex<HashMap<Name, Arc<Flight>>>,
+    open: Mutex<HashMap<Load, Arc<Flight>>>,
     /// Orders the beginnings of calls and of loaders.
     clock: AtomicU64,
 }
@@ -45,15 +48,15 @@ pub(super) enum Role {
 /// A caller's reference to a flight.
 struct Member {
     flights: Arc<Flights>,
-    name: Name,
+    load: Load,
     flight: Arc<Flight>,
 }
 
 impl Member {
     fn close(&self) {
         let mut flights = lock(&self.flights.open);
-        if flights.get(&self.name).is_some_and(|open| Arc::ptr_eq(open, &self.flight)) {
-            flights.remove(&self.name);
+        if flights.get(&self.load).is_some_and(|open| Arc::ptr_eq(open, &self.flight)) {
+            flights.remove(&self.load);
         }
     }
 }
@@ -65,12 +68,12 @@ impl Flights {
     }
 
     /// Adds a caller whose call `began` at that [time](Self::now).
-    pub(super) fn join(self: Arc<Self>, name: &Name, began: u64) -> Role {
+    pub(super) fn join(self: Arc<Self>, load: Load, began: u64) -> Role {
         let mut flights = lock(&self.open);
-        let is_first = !flights.contains_key(name);
-        let flight = Arc::clone(flights.entry(name.clone()).or_default());
+        let is_first = !flights.contains_key(&load);
+        let flight = Arc::clone(flights.entry(load.clone()).or_default());
         drop(flights);
-        let member = Member { flights: self, name: name.clone(), flight };
+        let member = Member { flights: self, load, flight };
         match is_first {
             true => Role::Leader(Leader(ForkLocal::new(member))),
             false => Role::Follower(Follower { member, began }),

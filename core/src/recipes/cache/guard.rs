@@ -35,6 +35,7 @@ pub struct CacheGuard {
 
 impl CacheGuard {
     pub(super) fn new(slot: Slot, lease: Lease, purpose: Purpose) -> Self {
+        lease.set_callback("loader or writer");
         let claim = slot.kv.runtime.env.attempt_id().to_hex();
         Self {
             lease,
@@ -99,12 +100,18 @@ impl CacheGuard {
     /// Caches `value`, where `None` means absent. Returns false, and changes nothing, if the key was
     /// invalidated, written or taken over by another loader since this guard was granted.
     ///
+    /// A writer's `None` is not cached, because most functions that save a row return nothing.
+    ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the value exceeds 60 KiB, or any store
     /// error.
     pub async fn store(&self, value: Option<&[u8]>) -> Result<bool> {
         if self.is_forked() {
             return Err(Error::lost(self.lease.name(), LostReason::Forked));
+        }
+        if self.purpose == Purpose::Write && value.is_none() {
+            // The release invalidates the key.
+            return Ok(false);
         }
         let leader = self.leader.as_ref().filter(|leader| leader.close());
         // `None` if the cache goes on without its store.

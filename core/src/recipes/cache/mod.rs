@@ -15,6 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::client::KvClient;
+use crate::lease::Scope;
 use crate::name::quote_truncated;
 use crate::runtime::{run_unless, timeout_at};
 use crate::sys::{BootTime, ForkSafeOnce};
@@ -27,6 +28,8 @@ use local::Local;
 pub use options::CacheOptions;
 pub(super) use slot::RECORD_TAG;
 use slot::Slot;
+
+const MAX_FUNCTION_NAME: usize = 200;
 
 /// A cache of byte strings that all clients of a store share.
 ///
@@ -52,7 +55,11 @@ use slot::Slot;
 /// any store error. Once an outage is [known](crate::RetryPolicy::breaker_threshold), calls fail at
 /// once, unless the cache [fails open](CacheOptions::fail_open).
 #[derive(Clone)]
-pub struct Cache(Arc<Shared>);
+pub struct Cache {
+    shared: Arc<Shared>,
+    /// See [`for_function`](Self::for_function).
+    function: Option<Arc<str>>,
+}
 
 struct Shared {
     client: Client,
@@ -71,6 +78,8 @@ pub struct CacheEntry {
     pub value: Option<Vec<u8>>,
     /// Whether the entry is older than its ttl, and is served until it has been refreshed.
     pub stale: bool,
+    /// The function that loaded it, if that was named.
+    function: Option<String>,
 }
 
 /// The result of [`Cache::begin_load`].
@@ -93,7 +102,8 @@ impl Client {
         options.validate()?;
         let lock_options = options.lock_options(self.defaults())?;
         let (client, local) = (self.clone(), ForkSafeOnce::new());
-        Ok(Cache(Arc::new(Shared { client, name, options, lock_options, local })))
+        let shared = Arc::new(Shared { client, name, options, lock_options, local });
+        Ok(Cache { shared, function: None })
     }
 }
 
@@ -102,6 +112,17 @@ impl Cache {
     pub const MAX_VALUE: usize = 60 << 10;
     /// The maximum size of a cache's name and a key together, in bytes of UTF-8.
     pub const MAX_KEY: usize = 1000;
+
+    /// Returns a handle on this cache for memoizing one function. The first 200 bytes of `name`
+    /// identify that function in every process.
+    ///
+    /// If two functions use one key by accident, each gets its own result: the value that another
+    /// function has loaded is discarded with a warning. A value from any other handle is served.
+    #[must_use]
+    pub fn for_function(&self, name: &str) -> Self {
+        let name = &name[..name.floor_char_boundary(MAX_FUNCTION_NAME)];
+        Self { shared: Arc::clone(&self.shared), function: Some(name.into()) }
+    }
 
     /// Returns the cached value, or runs `loader` and caches its result. Other callers, in any
     /// process, wait for that result. If the loader fails, those of this client get
@@ -137,8 +158,8 @@ impl Cache {
     }
 
     /// Runs `writer`, which updates the source and returns the new value, and caches that value.
-    /// Readers and other writers of the key wait meanwhile. If `writer` fails, the key is left
-    /// invalidated.
+    /// Readers and other writers of the key wait meanwhile. If `writer` fails or returns `None`, the
+    /// key is left invalidated.
     ///
     /// # Errors
     /// The errors of `writer`, [`begin_write`](Self::begin_write) and [`CacheGuard::run`].
@@ -174,20 +195,31 @@ impl Cache {
         slot.fail_fast(slot.invalidate()).await
     }
 
+    /// Invalidates `key` if it still has `value`, which the caller could not decode, and logs `error`.
+    /// The next read loads it again, so that a change of format does not fail reads for a whole ttl.
+    pub async fn discard(&self, key: &str, value: &[u8], error: &str) -> Result<()> {
+        let slot = self.slot(key)?;
+        tracing::warn!(name = %slot.name, error, "could not decode a cache entry; loading it again");
+        slot.fail_fast(slot.discard(Some(value))).await
+    }
+
     /// Waits after a miss for the right to load `key`, or for another caller's value.
     ///
     /// # Errors
     /// The errors of [`Lock::acquire`], [`LoadFailed`](crate::ErrorKind::LoadFailed) if the load of
-    /// another of this client's callers fails, and [`Lost`](crate::ErrorKind::Lost) if the lease is
-    /// lost before the load can start.
+    /// another of this client's callers fails, [`Deadlock`](crate::ErrorKind::Deadlock) if the caller
+    /// is the key's own loader or writer, and [`Lost`](crate::ErrorKind::Lost) if the lease is lost
+    /// before the load can start.
     pub async fn begin_load(&self, key: &str) -> Result<CacheLoad> {
         let slot = self.slot(key)?;
+        // A follower would wait without acquiring the lock.
+        Scope::current().reject_own_lock(&slot.kv, &slot.name)?;
         let env = &slot.kv.runtime.env;
-        let deadline = self.0.lock_options.wait.until(env);
+        let deadline = self.shared.lock_options.wait.until(env);
         let flights = slot.kv.extension::<Flights>();
         let began = flights.now();
         loop {
-            match Arc::clone(&flights).join(&slot.name, began) {
+            match Arc::clone(&flights).join((slot.name.clone(), self.function.clone()), began) {
                 Role::Leader(leader) => {
                     if let Some(guard) = self.claim_load(&slot, deadline).await? {
                         return Ok(CacheLoad::Guard(Box::new(guard.led_by(leader))));
@@ -211,7 +243,7 @@ impl Cache {
 
     /// Waits for the key's lock, and claims the key. Returns `None` if a value was cached meanwhile.
     async fn claim_load(&self, slot: &Slot, deadline: BootTime) -> Result<Option<CacheGuard>> {
-        let mut options = self.0.lock_options.clone();
+        let mut options = self.shared.lock_options.clone();
         if let WaitTimeout::After(wait) = &mut options.wait {
             *wait = deadline.since(slot.kv.runtime.env.now());
         }
@@ -246,7 +278,7 @@ impl Cache {
             CacheGuard::claim(slot, lease, Purpose::Refresh).await
         };
         begin.await.unwrap_or_else(|error| {
-            tracing::debug!(cache = %self.0.name, %error, "could not start a refresh");
+            tracing::debug!(cache = %self.shared.name, %error, "could not start a refresh");
             None
         })
     }
@@ -267,7 +299,7 @@ impl Cache {
 
     fn slot(&self, key: &str) -> Result<Slot> {
         crate::misuse::reject_object_text("key", key)?;
-        let Shared { client, name: cache, options, local, .. } = &*self.0;
+        let Shared { client, name: cache, options, local, .. } = &*self.shared;
         let (prefix, len) = (Name::RESERVED_PREFIX, cache.as_str().len());
         if len + key.len() > Self::MAX_KEY {
             return Err(Error::invalid_input(format!(
@@ -281,12 +313,13 @@ impl Cache {
         // The length separates key "b:c" of cache "a" from key "c" of cache "a:b".
         let name = Name::new(format!("{prefix}{RECORD_TAG}:{len}:{}:{key}", cache.as_str()))?;
         let local = local.get_or_try_init(|| Ok::<_, Error>(Local::new(options)))?;
-        Ok(Slot { kv: client.kv_client()?, name, options: *options, local })
+        let function = self.function.clone();
+        Ok(Slot { kv: client.kv_client()?, name, options: *options, local, function })
     }
 
     fn lock(&self, slot: &Slot) -> Lock {
-        Lock::new(self.0.client.clone(), Ok(slot.name.clone()))
-            .with_options(self.0.lock_options.clone())
+        Lock::new(self.shared.client.clone(), Ok(slot.name.clone()))
+            .with_options(self.shared.lock_options.clone())
     }
 }
 
@@ -305,8 +338,8 @@ async fn filled(kv: &KvClient, name: &Name) -> Result<()> {
 impl fmt::Debug for Cache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cache")
-            .field("name", &self.0.name)
-            .field("options", &self.0.options)
+            .field("name", &self.shared.name)
+            .field("options", &self.shared.options)
             .finish_non_exhaustive()
     }
 }

@@ -30,6 +30,8 @@ enum State {
         id: String,
         absent: bool,
         stale_ms: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        function: Option<String>,
     },
     /// A claim extends the record's ttl, so a stale value that it keeps has an expiry of its own:
     /// when the record's ttl is below `expired_ms`.
@@ -37,6 +39,8 @@ enum State {
         id: String,
         absent: bool,
         expired_ms: Option<u64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        function: Option<String>,
     },
 }
 
@@ -58,15 +62,19 @@ pub(super) fn decode(name: &Name, found: Option<&KvEntry>) -> Result<Decoded> {
         record::read(RECORD_TAG, name, found)?.unwrap_or((State::Invalidated, Vec::new()));
     let remaining = found.and_then(|entry| entry.remaining_ttl).unwrap_or_default();
     let time_until = |threshold| remaining.checked_sub(Duration::from_millis(threshold));
-    let entry = |absent: bool, stale| CacheEntry { value: (!absent).then_some(bytes), stale };
-    let cached = match state {
+    let entry = |absent: bool, stale, function: &Option<String>| CacheEntry {
+        value: (!absent).then_some(bytes),
+        stale,
+        function: function.clone(),
+    };
+    let cached = match &state {
         State::Invalidated => None,
-        State::Stored { absent, stale_ms, .. } => {
-            let fresh_for = time_until(stale_ms);
-            Some((entry(absent, fresh_for.is_none()), fresh_for.unwrap_or(remaining)))
+        State::Stored { absent, stale_ms, function, .. } => {
+            let fresh_for = time_until(*stale_ms);
+            Some((entry(*absent, fresh_for.is_none(), function), fresh_for.unwrap_or(remaining)))
         }
-        State::Claimed { absent, expired_ms, .. } => {
-            expired_ms.and_then(time_until).map(|left| (entry(absent, true), left))
+        State::Claimed { absent, expired_ms, function, .. } => {
+            expired_ms.and_then(time_until).map(|left| (entry(*absent, true, function), left))
         }
     };
     Ok(Decoded { state, cached })
@@ -75,8 +83,9 @@ pub(super) fn decode(name: &Name, found: Option<&KvEntry>) -> Result<Decoded> {
 /// Encodes a claim that will be written with `ttl`, and that keeps the `stale` entry.
 fn encode_claim(id: &str, stale: Option<(CacheEntry, Duration)>, ttl: Duration) -> Result<Vec<u8>> {
     let expired_ms = stale.as_ref().map(|(_, left)| millis(ttl.saturating_sub(*left)));
-    let value = stale.and_then(|(entry, _)| entry.value);
-    let state = State::Claimed { id: id.to_owned(), absent: value.is_none(), expired_ms };
+    let (value, function) =
+        stale.map(|(entry, _)| (entry.value, entry.function)).unwrap_or_default();
+    let state = State::Claimed { id: id.to_owned(), absent: value.is_none(), expired_ms, function };
     record::write(RECORD_TAG, &state, &value.unwrap_or_default())
 }
 
@@ -92,10 +101,30 @@ pub(super) struct Slot {
     pub(super) name: Name,
     pub(super) options: CacheOptions,
     pub(super) local: Arc<Local>,
+    /// The function whose results the handle caches, if that is named.
+    pub(super) function: Option<Arc<str>>,
 }
 
 impl Slot {
+    /// Returns the entry, unless another function has loaded it.
     pub(super) async fn get(&self) -> Result<Option<CacheEntry>> {
+        let Some(entry) = self.read().await? else { return Ok(None) };
+        match (self.function.as_deref(), entry.function.as_deref()) {
+            (Some(function), Some(other)) if function != other => {
+                tracing::warn!(
+                    name = %self.name,
+                    function,
+                    other,
+                    "a cache entry is from another function, so it is loaded again; unless the \
+                     function has changed, give the two different keys"
+                );
+                self.fail_fast(self.discard(entry.value.as_deref())).await.map(|()| None)
+            }
+            _ => Ok(Some(entry)),
+        }
+    }
+
+    async fn read(&self) -> Result<Option<CacheEntry>> {
         let (sent, epoch) = (self.kv.runtime.env.now(), self.local.epoch());
         if let Some(entry) = self.local.get(&self.name, sent) {
             return Ok(Some(entry));
@@ -143,6 +172,20 @@ impl Slot {
             Ok(match found.is_none_or(|entry| entry.value == tombstone) {
                 true => UpdateAction::Done(()),
                 false => UpdateAction::Write(tombstone.clone(), Some(TOMBSTONE_TTL), ()),
+            })
+        })
+        .await
+    }
+
+    /// Invalidates the key if it still has `value`.
+    pub(super) async fn discard(&self, value: Option<&[u8]>) -> Result<()> {
+        let tombstone = record::write(RECORD_TAG, &State::Invalidated, &[])?;
+        self.overwrite(|found| {
+            Ok(match decode(&self.name, found)?.cached {
+                Some((entry, _)) if entry.value.as_deref() == value => {
+                    UpdateAction::Write(tombstone.clone(), Some(TOMBSTONE_TTL), ())
+                }
+                _ => UpdateAction::Done(()),
             })
         })
         .await
@@ -229,7 +272,8 @@ impl Slot {
         if ttl.is_zero() {
             return Ok((record::write(RECORD_TAG, &State::Invalidated, &[])?, TOMBSTONE_TTL));
         }
-        let state = State::Stored { id: id.to_owned(), absent, stale_ms: millis(stale) };
+        let function = self.function.as_deref().map(str::to_owned);
+        let state = State::Stored { id: id.to_owned(), absent, stale_ms: millis(stale), function };
         Ok((record::write(RECORD_TAG, &state, bytes)?, ttl + stale))
     }
 }

@@ -5,20 +5,24 @@
 //! compare-and-set that advances the last scheduled time in the job's record. Clocks decide only
 //! when a process tries, so skew can make a tick early or late, but cannot repeat it.
 
+mod claim;
+mod cron_dialects;
 mod schedule;
 mod state;
 mod tick;
 
-use std::fmt::Display;
+use std::convert::Infallible;
+use std::fmt::{self, Display};
 use std::str::FromStr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::client::{KvClient, UpdateAction};
-use crate::runtime::run_unless;
-use crate::sys::Env;
-use crate::sys::wall_time;
-use crate::{Client, Error, ErrorKind, Lease, Lock, LockOptions, Name, Result};
-use state::JobRecord;
+use tokio_util::sync::CancellationToken;
+
+use crate::client::KvClient;
+use crate::sys::ForkSafeOnce;
+use crate::{Client, Error, ErrorKind, Lock, LockOptions, Name, Result};
+use claim::Claimer;
 
 pub use schedule::Schedule;
 pub(super) use state::RECORD_TAG;
@@ -26,11 +30,6 @@ pub use state::{JobRun, JobStatus};
 pub use tick::Tick;
 
 const DEFAULT_GRACE: Duration = Duration::from_secs(60);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The longest sleep between readings of the wall clock, which can jump.
-const MAX_SLEEP: Duration = Duration::from_secs(15);
-/// How early [`Job::try_tick`] may claim a tick, in microseconds.
-const MAX_EARLY_US: u64 = 1_000_000;
 
 /// What a job does about ticks that passed while no process was up, or during an earlier run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -69,7 +68,7 @@ impl FromStr for MissedTicks {
 /// job.run(async |tick| std::fs::write("report", format!("{:?}", tick.scheduled_at()))).await
 /// # }
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[must_use = "a job does nothing until it is run"]
 pub struct Job {
     client: Client,
@@ -78,6 +77,20 @@ pub struct Job {
     missed: MissedTicks,
     grace: Duration,
     lock: Lock,
+    /// When the job was created, if its client belongs to a test store.
+    test_start_us: Option<u64>,
+    control: Arc<ForkSafeOnce<Control>>,
+}
+
+/// What the clones of a job share within one process.
+#[derive(Default)]
+struct Control {
+    stopped: CancellationToken,
+    cancelled: CancellationToken,
+    /// When this schedule came into use. Earlier ticks were not missed, because they did not exist.
+    since_us: OnceLock<u64>,
+    /// When the job was stopped, if its client belongs to a test store.
+    test_stop_us: OnceLock<u64>,
 }
 
 impl Client {
@@ -92,6 +105,8 @@ impl Client {
             missed: MissedTicks::default(),
             grace: DEFAULT_GRACE,
             lock: self.lock(name).with_options(LockOptions { ttl, note, ..LockOptions::default() }),
+            test_start_us: self.test_store_time().map(|time| time.wall_us),
+            control: Arc::default(),
         }
     }
 
@@ -102,7 +117,7 @@ impl Client {
     ///
     /// # Errors
     /// The errors of [`Schedule::every`], [`Job::try_tick`] and [`Tick::run`].
-    pub async fn run_once<T, E: Display>(
+    pub async fn run_once<T, E>(
         &self,
         name: &str,
         period: Duration,
@@ -164,8 +179,9 @@ impl Job {
         }
     }
 
-    /// Runs `body` for each tick that this process claims, until the client is closed. A run that
-    /// fails or loses its lease is logged and recorded, and is not repeated.
+    /// Runs `body` for each tick that this process claims, until the job is [stopped](Self::stop) or
+    /// the client is closed. A run that fails, panics or loses its lease is logged and recorded, and
+    /// is not repeated. Dropping the future cancels a run in progress.
     ///
     /// # Errors
     /// The errors of [`next_tick`](Self::next_tick).
@@ -174,33 +190,46 @@ impl Job {
         mut body: impl AsyncFnMut(&Tick) -> Result<(), E>,
     ) -> Result<()> {
         while let Some(tick) = self.next_tick().await? {
-            match tick.run(&mut body).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(name = self.name, %error, "the job failed"),
-                Err(error) => tracing::warn!(name = self.name, %error, "the job was interrupted"),
+            // The tick logs the loss of its lease.
+            match tick.run_catching(&mut body).await {
+                Ok(Ok(Err(error))) => tracing::warn!(name = self.name, %error, "the job failed"),
+                Err(_panic) => tracing::error!(name = self.name, "the job panicked"),
+                Ok(_) => {}
             }
         }
         Ok(())
     }
 
+    /// Ends the schedule of this job and its clones for good. A run in progress continues, and
+    /// [`run`](Self::run) returns after it. Other processes are not affected.
+    pub fn stop(&self) {
+        let control = self.control();
+        if let Some(time) = self.client.test_store_time() {
+            control.test_stop_us.get_or_init(|| time.wall_us);
+        }
+        control.stopped.cancel();
+    }
+
+    /// Like [`stop`](Self::stop), but also cancels a run in progress: its lease is reported as lost
+    /// ([`Shutdown`](crate::LostReason::Shutdown)), and it is recorded as
+    /// [cancelled](JobStatus::Cancelled). The lock stays held until the run has ended.
+    pub fn cancel(&self) {
+        self.control().cancelled.cancel();
+        self.stop();
+    }
+
     /// Waits until this process has claimed a tick, also through store outages. Returns `None` once
-    /// the client begins to close.
+    /// the job is stopped or the client begins to close.
     ///
-    /// A new job starts with the first tick after this call. If the future is dropped during a claim,
-    /// that tick may be abandoned.
+    /// A new job or schedule starts with the first tick after this call. If the future is dropped
+    /// during a claim, that tick may be abandoned.
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid or another
     /// recipe uses the name, [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support,
     /// or a permanent store error.
     pub async fn next_tick(&self) -> Result<Option<Tick>> {
-        let result = async {
-            let (name, kv_client) = self.prepare()?;
-            let shutdown = kv_client.attempts.shutdown.token();
-            let claim = self.claim_with_retries(&name, &kv_client);
-            run_unless(shutdown.cancelled(), claim).await.ok().transpose()
-        };
-        match result.await {
+        match async { Claimer::new(self)?.next_tick().await }.await {
             Err(error) if error.kind() == ErrorKind::ShutDown => Ok(None),
             result => result,
         }
@@ -216,123 +245,23 @@ impl Job {
     /// The errors of [`next_tick`](Self::next_tick), any store error, and
     /// [`Lost`](ErrorKind::Lost) if the lease was lost during the claim.
     pub async fn try_tick(&self) -> Result<Option<Tick>> {
-        let (name, kv_client) = self.prepare()?;
-        let now_us = kv_client.runtime.env.timestamp().wall_us;
-        let around = self.schedule.latest(now_us).zip(self.schedule.next(now_us));
-        let early_us = around.map_or(0, |(last, next)| next.saturating_sub(last) / 100);
-        let latest = self.schedule.latest(now_us + early_us.min(MAX_EARLY_US));
-        let due = |after_us| latest.filter(|tick| *tick > after_us);
-        // Read first, so that a caller with nothing to run does not keep another from the lock.
-        let record = JobRecord::read(&name, kv_client.get(&name).await?.as_ref())?;
-        if due(record.map_or(0, |record| record.after_us)).is_none() {
-            return Ok(None);
-        }
-        let Some(lease) = self.lock.clone().try_acquire().await? else { return Ok(None) };
-        self.claim(lease, &kv_client, |after_us| due(after_us.unwrap_or(0))).await
+        Claimer::new(self)?.try_tick().await
     }
 
-    async fn claim_with_retries(&self, name: &Name, kv_client: &KvClient) -> Result<Tick> {
-        let env = &kv_client.runtime.env;
-        loop {
-            match self.wait_and_claim(name, kv_client).await {
-                Ok(Some(tick)) => return Ok(tick),
-                Ok(None) => {}
-                Err(error) if error.kind().is_retryable() || error.kind() == ErrorKind::Lost => {
-                    tracing::warn!(%name, %error, "could not claim the job's tick; retrying");
-                    env.sleep_until(env.now() + env.jitter(RETRY_DELAY)).await;
-                }
-                Err(error) => return Err(error),
-            }
-        }
+    fn control(&self) -> Arc<Control> {
+        let Ok(control) = self.control.get_or_try_init(|| Ok::<_, Infallible>(Control::default()));
+        control
     }
+}
 
-    /// Claims a tick if one is due. Otherwise sleeps until the next one, and returns `None`.
-    async fn wait_and_claim(&self, name: &Name, kv_client: &KvClient) -> Result<Option<Tick>> {
-        let env = &kv_client.runtime.env;
-        // Closing does not interrupt the claim, because that could use the tick up without a run.
-        let lease = kv_client.unless_closing(self.wait_for_lock(name, kv_client)).await?;
-        let Some(lease) = lease else { return Ok(None) };
-        self.claim(lease, kv_client, |after_us| self.due(after_us?, env.timestamp().wall_us)).await
-    }
-
-    /// Acquires the lock if a tick is due. Otherwise sleeps until the next one, and returns `None`.
-    async fn wait_for_lock(&self, name: &Name, kv_client: &KvClient) -> Result<Option<Lease>> {
-        let env = &kv_client.runtime.env;
-        let read_or_create = kv_client.update(name, |entry| match JobRecord::read(name, entry)? {
-            Some(record) => Ok(UpdateAction::Done(record.after_us)),
-            None => {
-                let after_us = env.timestamp().wall_us;
-                JobRecord { after_us, run: None }.write(after_us)
-            }
-        });
-        let after_us = read_or_create.await?;
-        let now_us = env.timestamp().wall_us;
-        if self.due(after_us, now_us).is_none() {
-            let next_us = self.schedule.next(after_us.max(now_us)).unwrap_or(u64::MAX);
-            sleep_until_wall(env, next_us).await;
-            return Ok(None);
-        }
-        // Wait instead of trying once, because the holder may crash before it has claimed the tick.
-        self.lock.clone().acquire().await.map(Some)
-    }
-
-    /// Returns the tick to run at `now_us`, if ticks up to `after_us` are used up.
-    fn due(&self, after_us: u64, now_us: u64) -> Option<u64> {
-        let tick = match self.missed {
-            MissedTicks::All => self.schedule.next(after_us)?,
-            MissedTicks::Skip | MissedTicks::Latest => self.schedule.latest(now_us)?,
-        };
-        let delay = Duration::from_micros(now_us.checked_sub(tick)?);
-        (tick > after_us && (self.missed != MissedTicks::Skip || delay <= self.grace))
-            .then_some(tick)
-    }
-
-    /// Claims the tick that `due` selects for the record's `after_us`, or releases `lease`.
-    async fn claim(
-        &self,
-        lease: Lease,
-        kv_client: &KvClient,
-        due: impl Fn(Option<u64>) -> Option<u64>,
-    ) -> Result<Option<Tick>> {
-        let (name, fencing_token) = (lease.name(), lease.fencing_token()?);
-        let client_info = self.client.client_info()?;
-        let update = kv_client.update(name, |entry| {
-            lease.check(Duration::ZERO)?;
-            let record = JobRecord::read(name, entry)?;
-            if let Some(JobRecord { run: Some(run), .. }) = &record
-                && run.fencing_token == fencing_token
-                && run.status == JobStatus::Running
-            {
-                // This is an earlier try of this claim, whose response was lost.
-                return Ok(UpdateAction::Done(Some(run.scheduled_at)));
-            }
-            let Some(scheduled_us) = due(record.map(|record| record.after_us)) else {
-                return Ok(UpdateAction::Done(None));
-            };
-            let scheduled_at = wall_time::from_micros(scheduled_us);
-            let run = JobRun {
-                scheduled_at,
-                started_at: kv_client.runtime.env.timestamp().wall(),
-                finished_at: None,
-                status: JobStatus::Running,
-                error: None,
-                fencing_token,
-                client_info: client_info.clone(),
-            };
-            JobRecord { after_us: scheduled_us, run: Some(run) }.write(Some(scheduled_at))
-        });
-        let claimed = lease.while_held(update).await.map_err(|it| Error::lost(name, it))??;
-        let Some(scheduled_at) = claimed else {
-            lease.release().await;
-            return Ok(None);
-        };
-        lease.check(Duration::ZERO)?;
-        Ok(Some(Tick::new(lease, kv_client.clone(), scheduled_at)))
-    }
-
-    fn prepare(&self) -> Result<(Name, KvClient)> {
-        self.validate()?;
-        open_record(&self.client, &self.name)
+impl fmt::Debug for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Job")
+            .field("name", &self.name)
+            .field("schedule", &self.schedule)
+            .field("missed", &self.missed)
+            .field("grace", &self.grace)
+            .finish_non_exhaustive()
     }
 }
 
@@ -350,15 +279,4 @@ fn open_record(client: &Client, name: &str) -> Result<(Name, KvClient)> {
         return Err(Error::new(ErrorKind::Unsupported, message));
     }
     Ok((name, kv_client))
-}
-
-async fn sleep_until_wall(env: &Env, until_us: u64) {
-    loop {
-        let time = env.timestamp();
-        if time.wall_us >= until_us {
-            return;
-        }
-        let remaining = Duration::from_micros(until_us - time.wall_us);
-        env.sleep_until(time.now + remaining.min(MAX_SLEEP)).await;
-    }
 }

@@ -8,9 +8,13 @@ use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 
+use super::cron_dialects::ambiguity;
 use crate::options::{MAX_TTL, MIN_TTL};
 use crate::sys::wall_time;
 use crate::{Error, ErrorKind, Result};
+
+/// The most ticks of a cron expression that are counted, because each is a search.
+const MAX_COUNTED: usize = 10_000;
 
 /// The times at which a [`Job`](super::Job) is due, called its ticks.
 ///
@@ -28,7 +32,7 @@ pub struct Schedule(Kind);
 #[derive(Clone, Debug)]
 enum Kind {
     Every { period_us: u64 },
-    Cron(Arc<Cron>, TimeZone),
+    Cron { cron: Arc<Cron>, zone: TimeZone, definition: String },
 }
 
 impl Schedule {
@@ -48,7 +52,8 @@ impl Schedule {
     /// `@daily`.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) if the expression is malformed or never matches.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the expression is malformed, never matches, or
+    /// has six fields that Spring, Quartz or EventBridge would read differently.
     pub fn cron(expression: &str) -> Result<Self> {
         Self::cron_in(expression, "UTC")
     }
@@ -70,11 +75,24 @@ impl Schedule {
                  day, month and weekday, such as \"0 2 * * *\""
             ))
         };
-        // Without years, a schedule never ends. `NoWildcard` is the closest rule to Vixie cron's.
-        let parser =
-            CronParser::builder().year(Year::Disallowed).fixed_time_rule(FixedTimeRule::NoWildcard);
+        if let Some(problem) = ambiguity(expression) {
+            let message =
+                format!("the cron expression {expression:?} is ambiguous, because {problem}");
+            return Err(Error::invalid_input(message));
+        }
+        let parser = CronParser::builder()
+            // Without years, a schedule never ends.
+            .year(Year::Disallowed)
+            // This is the closest rule to Vixie cron's.
+            .fixed_time_rule(FixedTimeRule::NoWildcard)
+            // Spring and Quartz write `*/15` as `0/15`.
+            .sloppy_ranges(true);
         let cron = parser.build().parse(expression).map_err(|cause| invalid(cause.to_string()))?;
-        let schedule = Self(Kind::Cron(Arc::new(cron), parse_timezone(timezone)?));
+        let schedule = Self(Kind::Cron {
+            cron: Arc::new(cron),
+            zone: parse_timezone(timezone)?,
+            definition: format!("{expression} {timezone}"),
+        });
         match schedule.next(0) {
             Some(_) => Ok(schedule),
             None => Err(invalid("it matches no date".to_owned())),
@@ -92,9 +110,26 @@ impl Schedule {
     pub(crate) fn next(&self, time_us: u64) -> Option<u64> {
         match &self.0 {
             Kind::Every { period_us } => (time_us - time_us % period_us).checked_add(*period_us),
-            Kind::Cron(cron, zone) => {
+            Kind::Cron { cron, zone, .. } => {
                 micros(&cron.find_next_occurrence(&whole_second(time_us, zone)?, false).ok()?)
             }
+        }
+    }
+
+    /// Returns the number of ticks after `after_us`, up to and including `until_us`.
+    pub(super) fn count(&self, after_us: u64, until_us: u64) -> u64 {
+        if let Kind::Every { period_us } = self.0 {
+            return (until_us / period_us).saturating_sub(after_us / period_us);
+        }
+        let ticks = std::iter::successors(self.next(after_us), |tick| self.next(*tick));
+        ticks.take_while(|tick| *tick <= until_us).take(MAX_COUNTED).count() as u64
+    }
+
+    /// Returns a text that differs between different schedules.
+    pub(super) fn definition(&self) -> String {
+        match &self.0 {
+            Kind::Every { period_us } => format!("every {:?}", Duration::from_micros(*period_us)),
+            Kind::Cron { definition, .. } => definition.clone(),
         }
     }
 
@@ -102,7 +137,7 @@ impl Schedule {
     pub(super) fn latest(&self, time_us: u64) -> Option<u64> {
         match &self.0 {
             Kind::Every { period_us } => Some(time_us - time_us % period_us),
-            Kind::Cron(cron, zone) => {
+            Kind::Cron { cron, zone, .. } => {
                 micros(&cron.find_previous_occurrence(&whole_second(time_us, zone)?, true).ok()?)
             }
         }

@@ -25,8 +25,23 @@ pub enum JobStatus {
     Failed,
     /// The run reached the maximum run time.
     TimedOut,
+    /// The run was cancelled, or its client was closed before it had finished.
+    Cancelled,
     /// The run's lease ended without a report, for example because its process crashed.
     Abandoned,
+}
+
+impl JobStatus {
+    pub(super) fn code(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Succeeded => "succeeded",
+            Self::Failed => "failed",
+            Self::TimedOut => "timed_out",
+            Self::Cancelled => "cancelled",
+            Self::Abandoned => "abandoned",
+        }
+    }
 }
 
 /// A run of a scheduled job. Times are by the clock of the process that ran it.
@@ -44,7 +59,7 @@ pub struct JobRun {
     pub finished_at: Option<SystemTime>,
     /// Whether the run is in progress, or how it ended.
     pub status: JobStatus,
-    /// The first 1,024 bytes of a failed run's error.
+    /// The type of a failed run's error. Its text is only logged, because it may contain secrets.
     pub error: Option<String>,
     /// The fencing token of the run's lease.
     pub fencing_token: u64,
@@ -53,14 +68,29 @@ pub struct JobRun {
 }
 
 /// The record never expires, because a process with a slow clock could then repeat a tick.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct JobRecord {
-    /// Only later ticks can be claimed. This is the last claimed tick, or the job's creation time.
+    /// Only later ticks can be claimed. This is the last tick that was claimed or missed, or the job's
+    /// creation time.
     pub(super) after_us: u64,
+    /// The schedule of the process that started last, and since when it has been in use.
+    schedule: Option<String>,
+    pub(super) since_us: u64,
     pub(super) run: Option<JobRun>,
 }
 
 impl JobRecord {
+    pub(super) fn new(now_us: u64) -> Self {
+        Self { after_us: now_us, schedule: None, since_us: now_us, run: None }
+    }
+
+    pub(super) fn use_schedule(&mut self, schedule: String, now_us: u64) {
+        if self.schedule.as_ref() != Some(&schedule) {
+            self.schedule = Some(schedule);
+            self.since_us = now_us;
+        }
+    }
+
     pub(super) fn read(name: &Name, entry: Option<&KvEntry>) -> Result<Option<Self>> {
         Ok(record::read(RECORD_TAG, name, entry)?.map(|(record, _)| record))
     }

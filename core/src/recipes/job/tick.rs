@@ -1,13 +1,21 @@
 //! A claimed tick, and the report of its outcome.
 
+use std::any::{Any, type_name};
 use std::fmt;
+use std::panic::{AssertUnwindSafe, resume_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
+
+use futures_util::FutureExt;
+use tokio_util::sync::CancellationToken;
 
 use super::state::{JobRecord, JobStatus};
 use crate::client::{KvClient, UpdateAction};
+use crate::runtime::run_unless;
 use crate::{Error, Lease, LostReason, Name, ReleaseStatus, Result};
 
-const MAX_ERROR_BYTES: usize = 1024;
+const MAX_ERROR_BYTES: usize = 256;
 
 /// A tick that this process has claimed, with the lease that keeps other runs from starting.
 ///
@@ -26,11 +34,28 @@ struct Reporter {
     kv_client: KvClient,
     name: Name,
     scheduled_at: SystemTime,
+    /// Whether an outcome has been logged and counted.
+    is_counted: Arc<AtomicBool>,
 }
 
 impl Tick {
-    pub(super) fn new(lease: Lease, kv_client: KvClient, scheduled_at: SystemTime) -> Self {
-        let reporter = Reporter { kv_client, name: lease.name().clone(), scheduled_at };
+    pub(super) fn new(
+        lease: Lease,
+        kv_client: KvClient,
+        scheduled_at: SystemTime,
+        cancelled: CancellationToken,
+    ) -> Self {
+        lease.set_callback("job");
+        let state = Arc::clone(lease.state());
+        let runtime = Arc::clone(lease.runtime());
+        // Every language already stops a function whose lease is lost.
+        kv_client.runtime.env.spawn(Box::pin(async move {
+            if run_unless(state.finished(), cancelled.cancelled()).await.is_ok() {
+                runtime.watchdog.lose_but_keep(&state);
+            }
+        }));
+        let name = lease.name().clone();
+        let reporter = Reporter { kv_client, name, scheduled_at, is_counted: Arc::default() };
         let on_loss = reporter.clone();
         // A run that is stuck cannot report its own timeout.
         lease.on_lost(move |reason| {
@@ -53,19 +78,20 @@ impl Tick {
         &self.lease
     }
 
-    /// Records success, or failure with the text of `error`. Only the first report counts. If the
-    /// lease was lost, the run is recorded as timed out or abandoned instead.
+    /// Records success, or failure with an error of the type `error_type`. Only the first report
+    /// counts. If the lease was lost, the run is recorded as timed out, cancelled or abandoned instead.
     ///
+    /// Everyone who can read the store sees `error_type`, so log the error's text instead of passing it.
     /// A store error is logged and not returned, because the work is done either way. The run then
     /// appears as abandoned.
-    pub async fn report(&self, error: Option<&str>) {
-        let (status, error) = match (self.lease.lost_reason(), error) {
-            (Some(LostReason::MaxHold), _) => (JobStatus::TimedOut, None),
-            (Some(_), _) => (JobStatus::Abandoned, None),
-            (None, Some(error)) => (JobStatus::Failed, Some(error)),
-            (None, None) => (JobStatus::Succeeded, None),
-        };
-        self.reporter.write(status, error).await;
+    pub async fn report(&self, error_type: Option<&str>) {
+        let status = if error_type.is_some() { JobStatus::Failed } else { JobStatus::Succeeded };
+        self.report_unless_lost(status, error_type).await;
+    }
+
+    /// Like [`report`](Self::report), for a run that its caller has cancelled.
+    pub async fn report_cancelled(&self) {
+        self.report_unless_lost(JobStatus::Cancelled, None).await;
     }
 
     /// Like [`report`](Self::report), for a caller that stopped the work itself ahead of the
@@ -75,29 +101,68 @@ impl Tick {
     }
 
     /// Runs `body`, reports its result, and releases the lease. If the lease is lost, `body` is
-    /// cancelled at its current await point.
+    /// cancelled at its current await point. A panic is recorded as a failure, and then resumed.
     ///
     /// # Errors
     /// [`Lost`](crate::ErrorKind::Lost) if the lease was lost, or reached the maximum run time.
-    pub async fn run<T, E: fmt::Display>(
+    pub async fn run<T, E>(
         self,
         body: impl AsyncFnOnce(&Self) -> Result<T, E>,
     ) -> Result<Result<T, E>> {
-        let result = self.lease.while_held(self.lease.scope(body(&self))).await;
-        let error = result.as_ref().ok().and_then(|it| it.as_ref().err()).map(E::to_string);
-        self.report(error.as_deref()).await;
+        self.run_catching(body).await.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    /// Like [`run`](Self::run), but returns a panic of `body`.
+    pub(super) async fn run_catching<T, E>(
+        self,
+        body: impl AsyncFnOnce(&Self) -> Result<T, E>,
+    ) -> Result<Result<Result<T, E>>, Box<dyn Any + Send>> {
+        let work = AssertUnwindSafe(async { body(&self).await }).catch_unwind();
+        let result = self.lease.while_held(self.lease.scope(work)).await;
+        let error_type = match &result {
+            Ok(Ok(Err(_))) => Some(type_name::<E>()),
+            Ok(Err(_)) => Some("panic"),
+            Ok(Ok(Ok(_))) | Err(_) => None,
+        };
+        self.report(error_type).await;
         match (result, self.lease.release().await) {
+            (Ok(Err(panic)), _) => Err(panic),
             (Err(reason), _) | (_, ReleaseStatus::Lost(reason)) => {
-                Err(Error::lost(self.lease.name(), reason))
+                Ok(Err(Error::lost(self.lease.name(), reason)))
             }
-            (Ok(result), _) => Ok(result),
+            (Ok(Ok(result)), _) => Ok(Ok(result)),
         }
+    }
+
+    async fn report_unless_lost(&self, status: JobStatus, error_type: Option<&str>) {
+        let (status, error_type) = match self.lease.lost_reason() {
+            None => (status, error_type),
+            Some(LostReason::MaxHold) => (JobStatus::TimedOut, None),
+            Some(LostReason::Shutdown) => (JobStatus::Cancelled, None),
+            Some(_) => (JobStatus::Abandoned, None),
+        };
+        self.reporter.write(status, error_type).await;
     }
 }
 
 impl Reporter {
+    fn count(&self, status: JobStatus) {
+        let Self { kv_client, name, is_counted, .. } = self;
+        if is_counted.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        kv_client.monitor.job_run_ended(name, status.code());
+        match status {
+            JobStatus::Succeeded => tracing::info!(%name, "the job succeeded"),
+            // The caller logs it, because it has the error and its stack trace.
+            JobStatus::Failed => {}
+            _ => tracing::warn!(%name, status = %status.code(), "the job's run did not finish"),
+        }
+    }
+
     async fn write(&self, status: JobStatus, error: Option<&str>) {
-        let Self { kv_client, name, scheduled_at } = self;
+        self.count(status);
+        let Self { kv_client, name, scheduled_at, .. } = self;
         let finished_at = Some(kv_client.runtime.env.timestamp().wall());
         let error = error.map(|text| text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned());
         let update = kv_client.update(name, |entry| {

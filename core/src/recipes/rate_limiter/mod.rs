@@ -17,7 +17,7 @@ use super::deadline_after;
 use crate::client::KvClient;
 use crate::options::MAX_WAIT;
 use crate::runtime::{run_unless, timeout_at};
-use crate::store::{RateAlgorithm, RateDecision, RateRequest};
+use crate::store::{RateAlgorithm, RateDecision, RateOperation, RateRequest};
 use crate::sys::{BootTime, Env, ForkSafeOnce};
 use crate::{Client, Error, ErrorKind, Name, Result};
 
@@ -103,7 +103,29 @@ impl RateLimiter {
     ///   [known](crate::RetryPolicy::breaker_threshold).
     pub async fn try_acquire(&self, weight: u64) -> Result<RateDecision> {
         let kv_client = self.client.kv_client()?;
-        self.decide_or_fail_fast(&kv_client, &self.request(&kv_client.runtime.env, weight)?).await
+        let request = self.request(&kv_client.runtime.env, RateOperation::Take, weight)?;
+        self.decide_or_fail_fast(&kv_client, &request).await
+    }
+
+    /// Returns whether `weight` permits are available now, and how many are, without taking any.
+    ///
+    /// # Errors
+    /// The errors of [`try_acquire`](Self::try_acquire).
+    pub async fn peek(&self, weight: u64) -> Result<RateDecision> {
+        let kv_client = self.client.kv_client()?;
+        let request = self.request(&kv_client.runtime.env, RateOperation::Peek, weight)?;
+        self.decide_or_fail_fast(&kv_client, &request).await
+    }
+
+    /// Frees all permits, for example after a successful login. A call that is waiting in
+    /// [`acquire`](Self::acquire) notices that only when its delay has passed.
+    ///
+    /// # Errors
+    /// The errors of [`try_acquire`](Self::try_acquire). It never [fails open](Self::fail_open).
+    pub async fn reset(&self) -> Result<()> {
+        let kv_client = self.client.kv_client()?;
+        let request = self.request(&kv_client.runtime.env, RateOperation::Reset, 1)?;
+        kv_client.fail_fast(&request.name, Box::pin(decide(&kv_client, &request))).await.map(drop)
     }
 
     /// Waits until it has taken `weight` permits, for at most `wait`. `None` waits forever.
@@ -117,7 +139,7 @@ impl RateLimiter {
     /// expires, unless the limiter [fails open](Self::fail_open) or the wait is zero.
     pub async fn acquire(&self, weight: u64, wait: Option<Duration>) -> Result<RateDecision> {
         let kv_client = self.client.kv_client()?;
-        let request = self.request(&kv_client.runtime.env, weight)?;
+        let request = self.request(&kv_client.runtime.env, RateOperation::Take, weight)?;
         let deadline = deadline_after(&kv_client.runtime.env, wait)?;
         let shutdown = kv_client.attempts.shutdown.token();
         let admitted = run_unless(shutdown.cancelled(), self.wait(&kv_client, &request, deadline));
@@ -172,7 +194,7 @@ impl RateLimiter {
     }
 
     /// Validates the options and `weight`.
-    fn request(&self, env: &Env, weight: u64) -> Result<RateRequest> {
+    fn request(&self, env: &Env, operation: RateOperation, weight: u64) -> Result<RateRequest> {
         let Self { limit, window, algorithm, burst, .. } = *self;
         let name = self.name.clone().map_err(Error::invalid_input)?;
         let invalid =
@@ -198,13 +220,13 @@ impl RateLimiter {
         }
         let id = format!("{},", &env.attempt_id().to_hex()[..RateRequest::ID_LEN - 1]);
         let window_us = window.as_nanos().div_ceil(1000) as u64;
-        Ok(RateRequest { name, algorithm, window_us, limit, capacity, weight, id })
+        Ok(RateRequest { name, operation, algorithm, window_us, limit, capacity, weight, id })
     }
 }
 
 async fn decide(kv_client: &KvClient, request: &RateRequest) -> Result<RateDecision> {
     let send = || match kv_client.store.rate_limits() {
-        Some(store) => store.take_permits(request),
+        Some(store) => store.decide(request),
         None => Box::pin(batch::decide(kv_client, request)),
     };
     kv_client.call(&request.name, send).await

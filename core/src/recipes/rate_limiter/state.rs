@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::Result;
 use crate::options::MAX_WAIT;
-use crate::store::{RateAlgorithm, RateDecision, RateRequest};
+use crate::store::{RateAlgorithm, RateDecision, RateOperation, RateRequest};
 
 /// A limiter's state after its latest admission.
 #[derive(Serialize, Deserialize)]
@@ -44,13 +44,26 @@ impl State {
         Self { algorithm, window, at: 0, used: 0.0, ids: String::new(), log: VecDeque::new() }
     }
 
-    /// Decides `request` at the time `now`. If it took permits, also returns the ttl with which the
-    /// state must be written.
+    /// Decides `request` at the time `now`. If it took or freed permits, also returns the ttl with
+    /// which the state must be written.
     pub(super) fn take(
         &mut self,
         request: &RateRequest,
         now: u64,
     ) -> Result<(RateDecision, Option<Duration>)> {
+        if request.operation == RateOperation::Reset {
+            *self = Self::new(request);
+            let free = RateDecision {
+                allowed: true,
+                remaining: request.capacity,
+                ..RateDecision::default()
+            };
+            return Ok((free, Some(RateRequest::RETENTION)));
+        }
+        if self.at == 0 {
+            // After a reset, the next admission decides these, as it does for a new limiter.
+            *self = Self::new(request);
+        }
         if self.algorithm != request.algorithm.code() || self.window != request.window_us {
             return Err(request.conflict(&self.algorithm, self.window));
         }
@@ -63,6 +76,8 @@ impl State {
             // from a clock that was far ahead has expired.
             let lag = (self.at - now).min(self.window);
             (Some(self.time_to_return(request, excess) + lag), None)
+        } else if request.operation == RateOperation::Peek {
+            (None, None)
         } else {
             self.admit(request);
             let idle_after = Duration::from_micros(self.time_to_return(request, self.used));
@@ -136,6 +151,7 @@ mod tests {
     fn state_is_bounded_and_recognises_recent_requests() {
         let request = |id: u64| RateRequest {
             name: Name::new("n").unwrap(),
+            operation: RateOperation::Take,
             algorithm: RateAlgorithm::SlidingWindow,
             window_us: 1_000_000,
             limit: 1_000_000,

@@ -4,15 +4,20 @@
 //! runs fail, even if they were delayed in the network. The id also lets a run recognize its own
 //! write after a lost response.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
+use super::active::Active;
 use super::progress::{Progress, RECORD_TAG};
 use super::{Saga, SagaState};
 use crate::client::{KvClient, UpdateAction};
 use crate::recipes::record;
+use crate::sys::fork::ForkLocal;
 use crate::sys::lock;
 use crate::{Error, Lease, LostReason, Result};
+
+/// The least time for which a write is retried in an outage.
+const MIN_WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Journal {
     pub(super) saga: Saga,
@@ -22,6 +27,10 @@ pub(super) struct Journal {
     pub(super) kv_client: KvClient,
     /// The record as it was last read or written.
     progress: Mutex<Progress>,
+    /// Why the run cannot continue, if a task has found that out.
+    pub(super) halted: OnceLock<Error>,
+    /// Present until the run is released.
+    active: Mutex<Option<ForkLocal<Active>>>,
 }
 
 impl Journal {
@@ -33,6 +42,11 @@ impl Journal {
         prepare: impl Fn(Option<Progress>) -> Result<Progress>,
     ) -> Result<Self> {
         let (kv_client, key) = (saga.client.kv_client()?, lease.name());
+        let active = lease
+            .while_held(Active::enter(&kv_client, key))
+            .await
+            .map_err(|it| Error::lost(key, it))?;
+        lease.set_callback("saga step");
         let runner = kv_client.runtime.env.attempt_id().to_hex();
         let claim = kv_client.update(key, |entry| {
             let mut progress = prepare(Progress::read(key, entry)?)?;
@@ -45,7 +59,20 @@ impl Journal {
             Ok(UpdateAction::Write(progress.encode()?, None, progress))
         });
         let progress = Mutex::new(claim.await?);
-        Ok(Self { saga: saga.clone(), id: id.to_owned(), lease, kv_client, progress })
+        Ok(Self {
+            saga: saga.clone(),
+            id: id.to_owned(),
+            lease,
+            kv_client,
+            progress,
+            halted: OnceLock::new(),
+            active: Mutex::new(Some(active)),
+        })
+    }
+
+    /// Lets this process run the saga again. A garbage collector may drop the journal much later.
+    pub(super) fn close(&self) {
+        lock(&self.active).take();
     }
 
     pub(super) fn progress(&self) -> Progress {
@@ -58,7 +85,10 @@ impl Journal {
         let key = self.lease.name();
         let expires = matches!(to.state, SagaState::Completed | SagaState::Compensated);
         let ttl = expires.then_some(self.saga.retention);
-        let update = self.kv_client.update(key, |entry| match Progress::read(key, entry)? {
+        // An outcome that is not recorded repeats its task, so try for as long as the lease can last.
+        let timeout = self.saga.ttl.max(MIN_WRITE_TIMEOUT);
+        let kv_client = self.kv_client.until(self.kv_client.runtime.env.now() + timeout);
+        let update = kv_client.update(key, |entry| match Progress::read(key, entry)? {
             None => Err(record::vanished(RECORD_TAG, key)),
             Some(stored) if stored.runner != from.runner => {
                 Err(Error::lost(key, LostReason::Superseded))

@@ -5,17 +5,21 @@
 //! recorded before it begins, and its outcome before the next one begins. A process that resumes the
 //! saga therefore knows every step that may have taken effect.
 
+mod active;
 mod journal;
 mod progress;
+mod recovery;
 mod run;
 mod step;
 mod task;
 
 use std::time::Duration;
 
+use active::Active;
 use journal::Journal;
 use progress::{MAX_HEADER, Progress};
 pub use progress::{SagaState, SagaStatus};
+pub use recovery::SagaRecovery;
 pub use run::SagaRun;
 pub use step::{SagaRetry, SagaStep};
 pub use task::{SagaFailure, SagaTask};
@@ -44,10 +48,10 @@ const ATTEMPT_KIND: &str = "saga-attempt";
 /// use leasehold::recipes::{SagaFailure, SagaState, SagaStep};
 /// let client = leasehold::Client::connect("memory://")?;
 /// let steps = [SagaStep::new("reserve").locks(["stock:7"]), SagaStep::new("charge")];
-/// let run = client.saga("order", steps).start("42", "2 items").await?;
+/// let run = client.saga("order", steps).start("42", Some(b"2 items")).await?;
 /// let status = run.drive(async |task| match (task.step(), task.is_compensation()) {
 ///     ("charge", false) => Err(SagaFailure::permanent("card declined")),
-///     _ => Ok(Vec::new()),
+///     _ => Ok(None),
 /// }).await?;
 /// assert_eq!(status.state, SagaState::Compensated);
 /// # Ok(()) }) }
@@ -124,9 +128,9 @@ impl Saga {
     ///   about 16 KiB, or the saga exists with another input or is unfinished with other steps.
     /// * [`Unsupported`](crate::ErrorKind::Unsupported) if the store has no KV support.
     /// * The errors of [`Lock::acquire`]. After a store error, the saga may exist.
-    pub async fn start(&self, id: &str, input: impl Into<Vec<u8>>) -> Result<SagaRun> {
-        let (input, max) = (input.into(), Self::MAX_DATA);
-        let len = input.len();
+    pub async fn start(&self, id: &str, input: Option<&[u8]>) -> Result<SagaRun> {
+        let max = Self::MAX_DATA;
+        let len = input.map_or(0, <[u8]>::len);
         if len > max {
             return Err(
                 self.invalid(&format!("the input has {len} bytes: at most {max} are allowed"))
@@ -150,14 +154,18 @@ impl Saga {
         SagaRun::new(Journal::claim(self, id, lease, prepare).await?)
     }
 
-    /// Takes over an existing saga. Returns `None`, without waiting, if another process runs it, or
-    /// has crashed less than the [`ttl`](Self::ttl) ago.
+    /// Takes over an existing saga. Returns `None`, without waiting, if this or another
+    /// process runs it, or if that process has crashed less than the [`ttl`](Self::ttl) ago.
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the saga does not exist, or the errors of
     /// [`start`](Self::start).
     pub async fn resume(&self, id: &str) -> Result<Option<SagaRun>> {
-        match self.saga_lock(id)?.try_acquire().await? {
+        let lock = self.saga_lock(id)?;
+        if Active::exists(&self.client.kv_client()?, &self.key(SAGA_KIND, id)?) {
+            return Ok(None);
+        }
+        match lock.try_acquire().await? {
             Some(lease) => self.take_over(id, lease, |stored| stored).await.map(Some),
             None => Ok(None),
         }
@@ -177,21 +185,30 @@ impl Saga {
     }
 
     /// Resumes and [drives](SagaRun::drive) each [unfinished](Self::unfinished) saga that no process
-    /// is running, one after another, and returns their statuses. Call it periodically.
+    /// is running, one after another, and returns the statuses of those that it has finished. Call it
+    /// periodically. A saga that cannot be continued is logged and skipped.
     ///
     /// # Errors
-    /// The first error of [`resume`](Self::resume) or [`SagaRun::drive`].
+    /// The errors of [`recovery`](Self::recovery) and [`SagaRecovery::next`].
     pub async fn recover(
         &self,
-        mut handler: impl AsyncFnMut(&SagaTask) -> Result<Vec<u8>, SagaFailure>,
+        mut handler: impl AsyncFnMut(&SagaTask) -> Result<Option<Vec<u8>>, SagaFailure>,
     ) -> Result<Vec<SagaStatus>> {
+        let recovery = self.recovery().await?;
         let mut statuses = Vec::new();
-        for id in self.unfinished().await? {
-            if let Some(run) = self.resume(&id).await? {
-                statuses.push(run.drive_borrowed(&mut handler).await?);
-            }
+        while let Some(run) = recovery.next().await? {
+            statuses.push(run.drive_borrowed(&mut handler).await?);
         }
+        statuses.retain(|status| !status.state.is_unfinished());
         Ok(statuses)
+    }
+
+    /// Begins a recovery whose runs the caller drives itself.
+    ///
+    /// # Errors
+    /// The errors of [`unfinished`](Self::unfinished).
+    pub async fn recovery(&self) -> Result<SagaRecovery> {
+        Ok(SagaRecovery::new(self.clone(), self.unfinished().await?))
     }
 
     /// Returns the status of saga `id`, or `None` if it does not exist or has expired.
@@ -205,7 +222,7 @@ impl Saga {
     }
 
     /// Returns all sagas of this name that have not expired, sorted by id. It reads all their records,
-    /// and scans the keyspace on Redis.
+    /// and scans the keyspace on Redis. A damaged record is skipped with a warning.
     ///
     /// # Errors
     /// The errors of [`status`](Self::status).
@@ -236,7 +253,10 @@ impl Saga {
         let (prefix, mut records) = (self.prefix(SAGA_KIND)?, Vec::new());
         for (key, entry) in self.client.kv_client()?.list(&prefix).await? {
             let id = key.as_str().strip_prefix(&prefix).map(str::to_owned);
-            records.extend(id.zip(Progress::read(&key, Some(&entry))?));
+            match Progress::read(&key, Some(&entry)) {
+                Ok(progress) => records.extend(id.zip(progress)),
+                Err(error) => tracing::warn!(%error, "cannot read a saga"),
+            }
         }
         Ok(records)
     }
@@ -338,8 +358,8 @@ impl Saga {
 }
 
 /// Languages encode equal values as different JSON: keys have another order, or 30 becomes 30.0.
-fn same_input(a: &[u8], b: &[u8]) -> bool {
-    let parse = |bytes| serde_json::from_slice::<Value>(bytes).ok();
+fn same_input(a: Option<&[u8]>, b: Option<&[u8]>) -> bool {
+    let parse = |bytes: Option<&[u8]>| serde_json::from_slice::<Value>(bytes?).ok();
     a == b || parse(a).zip(parse(b)).is_some_and(|(a, b)| same_json(&a, &b))
 }
 

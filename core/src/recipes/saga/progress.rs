@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Saga, SagaStep};
 use crate::recipes::record;
 use crate::store::KvEntry;
-use crate::{Error, ErrorKind, Name, Result};
+use crate::{Error, ErrorKind, Name, Result, redact};
 
 pub(super) const RECORD_TAG: &str = "saga";
 /// The limit for the names of steps and locks. With [`Saga::MAX_DATA`] and two errors, which JSON can
@@ -53,10 +53,10 @@ pub struct SagaStatus {
     pub step: Option<String>,
     /// The number of attempts of that action or compensation so far.
     pub attempts: u32,
-    /// The input with which it was started.
-    pub input: Vec<u8>,
-    /// The name and the result of each step whose action succeeded, in order.
-    pub results: Vec<(String, Vec<u8>)>,
+    /// The input with which it was started, if it has one.
+    pub input: Option<Vec<u8>>,
+    /// The name and any result of each step whose action succeeded, in order.
+    pub results: Vec<(String, Option<Vec<u8>>)>,
     /// The step whose action failed, which caused the compensation.
     pub failed_step: Option<String>,
     /// The error of that action's last attempt, truncated to 1 KiB.
@@ -82,8 +82,9 @@ pub(super) struct Progress {
     begun: usize,
     cause: Option<String>,
     last_error: Option<String>,
-    /// The lengths of the parts of `data`.
-    lengths: Vec<usize>,
+    /// The lengths of the parts of `data`. An absent value is no codec's concern, so that all
+    /// languages store it alike.
+    lengths: Vec<Option<usize>>,
     /// The input, followed by the results.
     #[serde(skip)]
     data: Vec<u8>,
@@ -98,7 +99,7 @@ struct StepLocks {
 }
 
 impl Progress {
-    pub(super) fn new(nonce: String, steps: &[SagaStep], input: Vec<u8>) -> Self {
+    pub(super) fn new(nonce: String, steps: &[SagaStep], input: Option<&[u8]>) -> Self {
         let locks = |step: &SagaStep| StepLocks {
             name: step.name.clone(),
             locks: step.locks.clone(),
@@ -115,8 +116,8 @@ impl Progress {
             begun: 0,
             cause: None,
             last_error: None,
-            lengths: vec![input.len()],
-            data: input,
+            lengths: vec![input.map(<[u8]>::len)],
+            data: input.unwrap_or_default().to_vec(),
         }
     }
 
@@ -124,7 +125,8 @@ impl Progress {
         let Some((header, data)) = record::read::<Self>(RECORD_TAG, key, entry)? else {
             return Ok(None);
         };
-        let length = header.lengths.iter().try_fold(0_usize, |sum, it| sum.checked_add(*it));
+        let length =
+            header.lengths.iter().flatten().try_fold(0_usize, |sum, it| sum.checked_add(*it));
         if header.step >= header.steps.len() || length != Some(data.len()) {
             let message = format!("the stored value of {key} is not a valid {RECORD_TAG} record");
             return Err(Error::new(ErrorKind::StoreFailed, message));
@@ -140,16 +142,17 @@ impl Progress {
         self.steps.iter().map(|step| step.name.as_str())
     }
 
-    pub(super) fn input(&self) -> &[u8] {
-        self.parts().next().unwrap_or_default()
+    pub(super) fn input(&self) -> Option<&[u8]> {
+        self.parts().next().flatten()
     }
 
-    pub(super) fn results(&self) -> impl Iterator<Item = (&str, &[u8])> {
+    pub(super) fn results(&self) -> impl Iterator<Item = (&str, Option<&[u8]>)> {
         self.step_names().zip(self.parts().skip(1))
     }
 
-    fn parts(&self) -> impl Iterator<Item = &[u8]> {
-        self.lengths.iter().scan(&self.data[..], |rest, length| rest.split_off(..*length))
+    fn parts(&self) -> impl Iterator<Item = Option<&[u8]>> {
+        let mut rest = &self.data[..];
+        self.lengths.iter().map(move |length| rest.split_off(..(*length)?))
     }
 
     pub(super) fn idempotency_key(&self, compensation: bool) -> String {
@@ -169,14 +172,16 @@ impl Progress {
     pub(super) fn status(&self, id: &str) -> SagaStatus {
         let name = |index: usize| self.steps.get(index).map(|step| step.name.clone());
         let has_step = !matches!(self.state, SagaState::Completed | SagaState::Compensated);
-        let results: Vec<_> =
-            self.results().map(|(step, result)| (step.to_owned(), result.to_vec())).collect();
+        let results: Vec<_> = self
+            .results()
+            .map(|(step, result)| (step.to_owned(), result.map(<[u8]>::to_vec)))
+            .collect();
         SagaStatus {
             id: id.to_owned(),
             state: self.state,
             step: name(self.step).filter(|_| has_step),
             attempts: self.attempts,
-            input: self.input().to_vec(),
+            input: self.input().map(<[u8]>::to_vec),
             failed_step: name(results.len()).filter(|_| self.cause.is_some()),
             results,
             cause: self.cause.clone(),
@@ -192,19 +197,19 @@ impl Progress {
     }
 
     /// Records that the current action or compensation is done.
-    pub(super) fn succeed(mut self, result: &[u8]) -> Self {
+    pub(super) fn succeed(mut self, result: Option<&[u8]>) -> Self {
         if self.state == SagaState::Compensating {
             let remaining = self.step;
             return self.compensate(remaining);
         }
-        let (total, max) = (self.data.len() + result.len(), Saga::MAX_DATA);
+        let (total, max) = (self.data.len() + result.map_or(0, <[u8]>::len), Saga::MAX_DATA);
         if total > max {
             let error =
                 format!("the input and the results have {total} bytes: at most {max} are allowed");
             return self.fail(&error, 0);
         }
-        self.lengths.push(result.len());
-        self.data.extend_from_slice(result);
+        self.lengths.push(result.map(<[u8]>::len));
+        self.data.extend_from_slice(result.unwrap_or_default());
         if self.step + 1 == self.steps.len() {
             self.move_to(SagaState::Completed, 0)
         } else {
@@ -218,7 +223,7 @@ impl Progress {
         // An attempt that did not get its locks has not been counted yet.
         self.attempts = self.attempts.saturating_add(u32::from(!self.in_flight));
         self.in_flight = false;
-        self.last_error = Some(error[..error.floor_char_boundary(MAX_ERROR)].to_owned());
+        self.last_error = Some(stored_text(error));
         if self.attempts < max_attempts {
             return self;
         }
@@ -228,6 +233,14 @@ impl Progress {
         self.cause = self.last_error.take();
         let begun = self.begun;
         self.compensate(begun)
+    }
+
+    /// Records that the attempt could not run in this process, and so does not count.
+    pub(super) fn take_back(mut self, error: &str) -> Self {
+        self.attempts = self.attempts.saturating_sub(1);
+        self.in_flight = false;
+        self.last_error = Some(stored_text(error));
+        self
     }
 
     /// Gives the failed compensation a new set of attempts.
@@ -246,4 +259,11 @@ impl Progress {
     fn move_to(self, state: SagaState, step: usize) -> Self {
         Self { state, step, attempts: 0, in_flight: false, last_error: None, ..self }
     }
+}
+
+/// Returns the start of `error`, without the credentials of any URL in it.
+fn stored_text(error: &str) -> String {
+    let mut text = redact::message(error);
+    text.truncate(text.floor_char_boundary(MAX_ERROR));
+    text
 }

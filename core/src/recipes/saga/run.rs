@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::journal::Journal;
 use super::progress::Progress;
+use super::recovery::skip;
 use super::{SagaFailure, SagaState, SagaStatus, SagaTask};
 use crate::lease::{Scope, release_together};
 use crate::runtime::run_unless;
@@ -26,13 +27,19 @@ pub struct SagaRun {
     owner: Owner,
     /// The lease of this run's latest attempt. The mutex serializes calls of `next`.
     last_attempt: tokio::sync::Mutex<Option<Arc<LeaseState>>>,
+    /// Whether it is one of the runs of a recovery.
+    is_recovering: bool,
 }
 
 impl SagaRun {
     pub(super) fn new(journal: Journal) -> Result<Self> {
         let owner = journal.saga.client.new_owner()?;
         let (held, last_attempt) = (Mutex::new(Some(Vec::new())), tokio::sync::Mutex::default());
-        Ok(Self { held, journal: Arc::new(journal), owner, last_attempt })
+        Ok(Self { held, journal: Arc::new(journal), owner, last_attempt, is_recovering: false })
+    }
+
+    pub(super) fn recovering(self) -> Self {
+        Self { is_recovering: true, ..self }
     }
 
     /// Returns the lease that keeps other processes from running this saga.
@@ -54,7 +61,7 @@ impl SagaRun {
     /// The errors of [`next`](Self::next). An error of `handler` is recorded instead of returned.
     pub async fn drive(
         self,
-        mut handler: impl AsyncFnMut(&SagaTask) -> Result<Vec<u8>, SagaFailure>,
+        mut handler: impl AsyncFnMut(&SagaTask) -> Result<Option<Vec<u8>>, SagaFailure>,
     ) -> Result<SagaStatus> {
         self.drive_borrowed(&mut handler).await
     }
@@ -62,11 +69,13 @@ impl SagaRun {
     /// Passing `&mut handler` to `drive` would keep the compiler from proving the future `Send`.
     pub(super) async fn drive_borrowed(
         &self,
-        handler: &mut impl AsyncFnMut(&SagaTask) -> Result<Vec<u8>, SagaFailure>,
+        handler: &mut impl AsyncFnMut(&SagaTask) -> Result<Option<Vec<u8>>, SagaFailure>,
     ) -> Result<SagaStatus> {
         while let Some(task) = self.next().await? {
-            if let Ok(outcome) = run_unless(task.leases.lost(), (*handler)(&task)).await {
-                task.report(outcome).await?;
+            let work = Scope::current().with(&*task.leases).run((*handler)(&task));
+            if let Ok(outcome) = run_unless(task.leases.lost(), work).await {
+                // `next` returns its error.
+                let _ = task.report(outcome).await;
             }
             task.leases.release().await;
         }
@@ -81,14 +90,27 @@ impl SagaRun {
     /// * [`Lost`](ErrorKind::Lost) if this run's lease has ended, or any store error. The saga can
     ///   then be resumed.
     /// * [`StateLost`](ErrorKind::StateLost) if the store has lost the saga's record.
-    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the previous task is still held.
+    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the previous task is still held, or could not
+    ///   [decode](SagaFailure::undecodable) the saga's values.
     pub async fn next(&self) -> Result<Option<SagaTask>> {
+        match self.next_task().await {
+            Err(error) if self.is_recovering => {
+                skip(&self.journal.saga, &self.journal.id, error).map(|()| None)
+            }
+            result => result,
+        }
+    }
+
+    async fn next_task(&self) -> Result<Option<SagaTask>> {
         let (journal, mut last_attempt) = (&self.journal, self.last_attempt.lock().await);
         if last_attempt.as_ref().is_some_and(|attempt| attempt.is_held()) {
             return Err(Error::invalid_input(format!(
                 "{} has a task in progress: release it before requesting the next",
                 journal.saga.describe(&journal.id)
             )));
+        }
+        if let Some(error) = journal.halted.get() {
+            return Err(error.clone());
         }
         loop {
             let progress = journal.progress();
@@ -103,7 +125,7 @@ impl SagaRun {
                 let error = self.interruption(last_attempt.as_deref(), step.timeout);
                 progress.clone().fail(&error, policy.max_attempts)
             } else if progress.state == SagaState::Compensating && !step.has_compensation {
-                progress.clone().succeed(&[])
+                progress.clone().succeed(None)
             } else {
                 let attempt = Scope::current().with([self.lease()]).run(self.attempt(&progress));
                 let attempt = self.lease().while_held(attempt).await;
@@ -126,6 +148,7 @@ impl SagaRun {
     /// Releases the steps' locks and the saga's lease. A task that is still held keeps them until it
     /// is dropped.
     pub async fn release(&self) -> ReleaseStatus {
+        self.journal.close();
         let held = lock(&self.held).take().unwrap_or_default();
         futures_util::future::join(release_together(&held), self.lease().release()).await.1
     }
@@ -173,6 +196,7 @@ impl SagaRun {
         let locks = missing.iter().map(|name| Ok(saga.lock(Name::new(name)?).owner(self.owner)));
         let locks = locks.collect::<Result<Vec<_>>>()?;
         let leases = saga.client.multi_lock(locks).wait(wait).acquire().await?;
+        leases.iter().for_each(|lease| lease.set_callback("saga step"));
         if let Some(held) = &mut *lock(&self.held) {
             held.extend(leases.into_vec());
         }

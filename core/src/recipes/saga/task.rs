@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::SagaState;
 use super::journal::Journal;
 use super::progress::Progress;
-use crate::{Lease, MultiLease, Result};
+use crate::{Error, Lease, LostReason, MultiLease, Result};
 
 /// One attempt of a step's action or compensation, from [`SagaRun::next`](crate::recipes::SagaRun::next).
 ///
@@ -24,19 +25,32 @@ pub struct SagaTask {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SagaFailure {
     message: String,
-    permanent: bool,
+    kind: FailureKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum FailureKind {
+    Transient,
+    Permanent,
+    Undecodable,
 }
 
 impl SagaFailure {
     /// Creates a failure that skips the remaining attempts, such as a declined payment.
     pub fn permanent(error: impl fmt::Display) -> Self {
-        Self { message: error.to_string(), permanent: true }
+        Self { message: error.to_string(), kind: FailureKind::Permanent }
+    }
+
+    /// Creates a failure for an input or a result that this process cannot decode. The attempt does not
+    /// count, and the run ends, so that a process with another version of the code can continue it.
+    pub fn undecodable(error: impl fmt::Display) -> Self {
+        Self { message: error.to_string(), kind: FailureKind::Undecodable }
     }
 }
 
 impl<E: fmt::Display> From<E> for SagaFailure {
     fn from(error: E) -> Self {
-        Self { message: error.to_string(), permanent: false }
+        Self { message: error.to_string(), kind: FailureKind::Transient }
     }
 }
 
@@ -65,22 +79,22 @@ impl SagaTask {
         self.progress.attempts
     }
 
-    /// Returns the saga's input.
+    /// Returns the saga's input, if it has one.
     #[must_use]
-    pub fn input(&self) -> &[u8] {
+    pub fn input(&self) -> Option<&[u8]> {
         self.progress.input()
     }
 
-    /// Returns the name and the result of each step whose action succeeded, in order.
-    pub fn results(&self) -> impl Iterator<Item = (&str, &[u8])> {
+    /// Returns the name and any result of each step whose action succeeded, in order.
+    pub fn results(&self) -> impl Iterator<Item = (&str, Option<&[u8]>)> {
         self.progress.results()
     }
 
-    /// Returns the result of `step`, if its action succeeded. The step that failed has no result, but
-    /// is compensated too, because its action may have taken effect.
+    /// Returns the result of `step`, if its action succeeded and returned one. The step that failed has
+    /// no result, but is compensated too, because its action may have taken effect.
     #[must_use]
     pub fn result(&self, step: &str) -> Option<&[u8]> {
-        self.results().find(|(name, _)| *name == step).map(|(_, result)| result)
+        self.results().find(|(name, _)| *name == step).and_then(|(_, result)| result)
     }
 
     /// Returns a key that is the same for all attempts of this action or compensation, in any
@@ -119,23 +133,70 @@ impl SagaTask {
     /// Records the attempt's outcome. The result of a compensation is ignored. A result that exceeds
     /// [`Saga::MAX_DATA`](crate::recipes::Saga::MAX_DATA) is a permanent failure.
     ///
-    /// Returns false, and records nothing, if the attempt has timed out, lost a lease, or reported
-    /// another outcome. In either case, continue with [`SagaRun::next`](crate::recipes::SagaRun::next).
+    /// Returns false if the attempt has timed out, lost a lease, or reported another outcome. In either
+    /// case, continue with [`SagaRun::next`](crate::recipes::SagaRun::next).
+    ///
+    /// An action that succeeds that late has failed permanently. It may have stopped early, so the
+    /// saga cannot go on, and it may have done its work, so it is not repeated.
     ///
     /// # Errors
     /// [`Lost`](crate::ErrorKind::Lost) if another process has taken the saga over,
-    /// [`StateLost`](crate::ErrorKind::StateLost) if its record is gone, or any store error.
-    pub async fn report(&self, outcome: Result<Vec<u8>, SagaFailure>) -> Result<bool> {
-        if !self.leases.is_held() {
-            return Ok(false);
-        }
-        let (from, saga) = (self.progress.clone(), &self.journal.saga);
-        let to = match outcome {
-            Ok(result) => from.succeed(&result),
-            Err(SagaFailure { message, permanent: true }) => from.fail(&message, 0),
-            Err(failure) => from.fail(&failure.message, saga.policy(&self.progress).max_attempts),
+    /// [`StateLost`](crate::ErrorKind::StateLost) if its record is gone, or any store error. `next`
+    /// then returns the same error.
+    pub async fn report(&self, outcome: Result<Option<Vec<u8>>, SagaFailure>) -> Result<bool> {
+        let is_in_time = self.leases.is_held();
+        let outcome = if is_in_time { Some(outcome) } else { self.late(outcome) };
+        let Some(outcome) = outcome else { return Ok(false) };
+        let to = match &outcome {
+            Ok(result) => self.progress.clone().succeed(result.as_deref()),
+            Err(failure) => self.fail(failure),
         };
-        self.journal.commit(&self.progress, &to).await
+        let halt = |error: &Error| _ = self.journal.halted.set(error.clone());
+        let applied = self.journal.commit(&self.progress, &to).await.inspect_err(halt)?;
+        Ok(applied && is_in_time)
+    }
+
+    /// Returns what to record for an outcome that arrives after the attempt has ended.
+    fn late<T>(&self, outcome: Result<T, SagaFailure>) -> Option<Result<T, SagaFailure>> {
+        if !self.journal.lease.is_held() {
+            return None;
+        }
+        let loss = self.leases.check(Duration::ZERO).err()?;
+        let cause = if self.leases[0].lost_reason() == Some(LostReason::MaxHold) {
+            format!("timed out after {:?}", self.journal.saga.steps[self.progress.step].timeout)
+        } else {
+            loss.to_string()
+        };
+        match outcome {
+            Ok(_) if self.is_compensation() => None,
+            Ok(_) => Some(Err(SagaFailure::permanent(format!("{cause}, and returned afterwards")))),
+            Err(failure) => (failure.kind != FailureKind::Transient).then_some(Err(failure)),
+        }
+    }
+
+    fn fail(&self, SagaFailure { message, kind }: &SagaFailure) -> Progress {
+        let Journal { saga, id, halted, .. } = &*self.journal;
+        let from = self.progress.clone();
+        let max_attempts = match kind {
+            FailureKind::Transient => saga.policy(&from).max_attempts,
+            FailureKind::Permanent => 0,
+            FailureKind::Undecodable => {
+                let _ = halted.set(Error::invalid_input(format!(
+                    "cannot decode the values of {} ({message}): continue it with a codec that can",
+                    saga.describe(id)
+                )));
+                return from.take_back(message);
+            }
+        };
+        tracing::warn!(
+            saga = saga.name,
+            id,
+            step = self.step(),
+            attempt = self.attempt(),
+            error = crate::redact::message(message),
+            "an attempt of a saga's step failed"
+        );
+        from.fail(message, max_attempts)
     }
 }
 

@@ -110,10 +110,18 @@ async fn call(store: &dyn QueueBackend, operation: &str, sent: &str) -> Result<(
         "get" => assert!(kv.get(name).await?.is_none_or(|entry| entry.version > 0)),
         "rate" => {
             let (name, algorithm, id) = (name.clone(), RateAlgorithm::default(), String::new());
-            let request =
-                RateRequest { name, algorithm, window_us: 1, limit: 1, capacity: 1, weight: 1, id };
+            let request = RateRequest {
+                name,
+                operation: crate::store::RateOperation::Take,
+                algorithm,
+                window_us: 1,
+                limit: 1,
+                capacity: 1,
+                weight: 1,
+                id,
+            };
             let limits = store.rate_limits().expect("Redis has rate limiters");
-            assert!(!limits.take_permits(&request).await?.allowed || sent.contains("allowed"));
+            assert!(!limits.decide(&request).await?.allowed || sent.contains("allowed"));
         }
         // The other checks of `diagnose` only classify error replies.
         "diagnose" => {

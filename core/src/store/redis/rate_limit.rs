@@ -10,11 +10,11 @@ use crate::store::{RateDecision, RateLimitStore, RateRequest};
 use crate::sys::BoxFuture;
 
 impl RateLimitStore for RedisStore {
-    fn take_permits<'a>(&'a self, request: &'a RateRequest) -> BoxFuture<'a, Result<RateDecision>> {
+    fn decide<'a>(&'a self, request: &'a RateRequest) -> BoxFuture<'a, Result<RateDecision>> {
         let call = Invocation::new([self.keys.rate_key(&request.name)])
             .arg((request.algorithm.code(), request.window_us, request.limit, request.capacity))
             .arg((request.weight, &request.id, RateRequest::ID_LEN * RateRequest::REMEMBERED_IDS))
-            .arg((RateRequest::SLOTS, millis(RateRequest::RETENTION)));
+            .arg((RateRequest::SLOTS, millis(RateRequest::RETENTION), request.operation.code()));
         Box::pin(async move {
             let reply = self.scripts.rate_limit.call(&*self.transport, call).await?;
             decode("a rate limiter's request", reply, |reply| match status(reply)? {

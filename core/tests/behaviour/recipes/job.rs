@@ -37,7 +37,7 @@ async fn last_run_follows_the_lease(fixture: &Fixture<'_>) {
     next.report(Some(&"€".repeat(30_000))).await;
     next.report(None).await;
     let run = last_run().await.unwrap();
-    assert_eq!((run.status, run.error), (JobStatus::Failed, Some("€".repeat(341))));
+    assert_eq!((run.status, run.error), (JobStatus::Failed, Some("€".repeat(85))));
     assert!(run.finished_at.is_some());
 }
 

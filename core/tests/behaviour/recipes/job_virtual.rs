@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use leasehold::recipes::{Job, JobStatus, MissedTicks, Schedule};
+use leasehold::recipes::{Job, JobStatus, MissedTicks, Schedule, Tick};
 use leasehold::{Client, ClientOptions, ErrorKind, LostReason};
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::cases;
@@ -26,6 +26,13 @@ const CASES: &[Case] = cases![
     run_once_runs_once_per_period,
     a_stuck_run_times_out,
     closing_the_client_ends_the_job,
+    stop_lets_a_run_finish,
+    cancel_keeps_the_lock_until_the_run_has_ended,
+    a_panic_does_not_end_the_schedule,
+    each_missed_tick_is_counted_by_one_process,
+    other_processes_do_not_queue_behind_a_long_run,
+    a_new_schedule_does_not_replay_its_past,
+    six_fields_are_read_as_elsewhere_or_rejected,
     invalid_inputs_are_named,
 ];
 
@@ -136,6 +143,140 @@ fn closing_the_client_ends_the_job(time: &VirtualRuntime, client: &Client) {
     time.run(client.close(MINUTE));
     assert!(matches!(time.poll_once(run.as_mut()), std::task::Poll::Ready(Ok(()))));
     assert!(time.run(job.next_tick()).unwrap().is_none());
+}
+
+fn metric(client: &Client, series: &str) -> Option<f64> {
+    let text = client.metrics_text().unwrap();
+    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+}
+
+fn stop_lets_a_run_finish(time: &VirtualRuntime, client: &Client) {
+    let job = hourly(client, "job");
+    let body = async |tick: &Tick| {
+        job.clone().stop();
+        time.env().sleep_until(time.now() + 2 * HOUR).await;
+        tick.lease().check(Duration::ZERO)
+    };
+    time.run(job.run(body)).unwrap();
+    assert_eq!(time.run(client.last_run("job")).unwrap().unwrap().status, JobStatus::Succeeded);
+    assert!(time.run(job.next_tick()).unwrap().is_none());
+
+    let runs = metric(client, r#"leasehold_job_runs_total{job_name="job",status="succeeded"}"#);
+    assert_eq!(runs, Some(1.0));
+    let ended = metric(client, r#"leasehold_job_last_success_timestamp_seconds{job_name="job"}"#);
+    assert_eq!(ended.map(|seconds| (seconds as u64 - START_US / 1_000_000) / 60), Some(180));
+}
+
+fn cancel_keeps_the_lock_until_the_run_has_ended(time: &VirtualRuntime, client: &Client) {
+    let job = hourly(client, "job");
+    let status = || time.run(client.last_run("job")).unwrap().unwrap().status;
+    let tick = time.run(job.next_tick()).unwrap().unwrap();
+    job.cancel();
+    assert_eq!(time.run(tick.lease().lost()), LostReason::Shutdown);
+    time.advance(5 * MINUTE);
+    assert_eq!(status(), JobStatus::Running);
+    time.run(tick.report(Some("AbortError")));
+    time.run(tick.lease().release());
+    assert_eq!(status(), JobStatus::Cancelled);
+    assert!(time.run(client.lock("job").try_acquire()).unwrap().is_some());
+}
+
+fn a_panic_does_not_end_the_schedule(time: &VirtualRuntime, client: &Client) {
+    let job = hourly(client, "job");
+    let mut runs = 0;
+    let body = async |_: &Tick| {
+        runs += 1;
+        assert!(runs > 1, "this panic is expected");
+        job.stop();
+        Err(std::io::Error::other("password=hunter2"))
+    };
+    time.run(job.run(body)).unwrap();
+    let failures = metric(client, r#"leasehold_job_runs_total{job_name="job",status="failed"}"#);
+    assert_eq!(failures, Some(2.0));
+    let error = time.run(client.last_run("job")).unwrap().unwrap().error;
+    assert_eq!(error.as_deref(), Some(std::any::type_name::<std::io::Error>()));
+}
+
+fn each_missed_tick_is_counted_by_one_process(time: &VirtualRuntime, client: &Client) {
+    let missed = || metric(client, r#"leasehold_job_missed_ticks_total{job_name="job"}"#);
+    assert_eq!(run_next(time, &hourly(client, "job")), 60);
+    assert_eq!(missed(), Some(0.0));
+
+    time.advance(210 * MINUTE);
+    let jobs = [(); 2].map(|()| hourly(client, "job"));
+    let restart = futures_util::future::join(jobs[0].next_tick(), jobs[1].next_tick());
+    assert!(time.run(for_a_minute(time, restart)).is_none());
+    assert_eq!(missed(), Some(3.0), "they are reported before the next tick");
+
+    time.advance(2 * HOUR);
+    assert_eq!(run_next(time, &hourly(client, "job").missed(MissedTicks::Latest)), 360);
+    assert_eq!(missed(), Some(4.0));
+}
+
+async fn for_a_minute<T>(time: &VirtualRuntime, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        result = work => Some(result),
+        () = time.env().sleep_until(time.now() + MINUTE) => None,
+    }
+}
+
+fn other_processes_do_not_queue_behind_a_long_run(time: &VirtualRuntime, client: &Client) {
+    let job = || client.scheduled("job", Schedule::every(Duration::from_secs(10)).unwrap());
+    let (running, other) = (time.run(job().next_tick()).unwrap().unwrap(), job());
+    let mut next = Box::pin(other.next_tick());
+    assert!(time.run(for_a_minute(time, &mut next)).is_none());
+    assert_eq!(time.run(client.inspect("job")).unwrap().waiter_count, 0);
+    assert_eq!(metric(client, r#"leasehold_busy_total{group="other"}"#), Some(0.0));
+
+    let released_at = time.now();
+    drop(running);
+    assert!(time.run(next).unwrap().is_some());
+    assert!(time.now().since(released_at) < Duration::from_secs(2));
+}
+
+fn a_new_schedule_does_not_replay_its_past(time: &VirtualRuntime, client: &Client) {
+    let job =
+        |cron| client.scheduled("job", Schedule::cron(cron).unwrap()).missed(MissedTicks::All);
+    let old = job("@daily");
+    assert_eq!(run_next(time, &old), 24 * 60);
+    time.advance(330 * MINUTE);
+    assert_eq!(run_next(time, &job("@hourly")), 30 * 60);
+
+    // A process that still has the old schedule does not make the new one begin again.
+    time.advance(150 * MINUTE);
+    assert!(time.run(for_a_minute(time, old.next_tick())).is_none());
+    assert_eq!(run_next(time, &job("@hourly")), 31 * 60, "a restart catches up");
+}
+
+fn six_fields_are_read_as_elsewhere_or_rejected(time: &VirtualRuntime, _: &Client) {
+    const DAY: u64 = 24 * 60;
+    let start = time.timestamp().wall();
+    // The start is a Thursday.
+    for (cron, minutes) in [
+        ("0/15 * * * *", 15),
+        ("0 5/15 * * * ?", 5),
+        ("0 0 0 ? * MON-WED", 4 * DAY),
+        ("0 0 0 * * 1", 4 * DAY),
+        ("0 0 0 ? * FRI#2", 8 * DAY),
+        ("0 0 0 13 * +FRI", 43 * DAY),
+        ("0 0 13 * FRI", DAY),
+    ] {
+        let first = Schedule::cron(cron).unwrap().next_after(start).unwrap();
+        assert_eq!(first.duration_since(start).unwrap().as_secs() / 60, minutes, "{cron}");
+    }
+    for cron in [
+        "0 0 0 13 * FRI",
+        "0 0 9 ? * 2-6",
+        "0 0 0 ? * 6#3",
+        "0 0 0 * * */2",
+        "0 12 * * ? *",
+        "0 0 0 31W * ?",
+        "0 0 0 ? * MON-FRI#1",
+    ] {
+        let error = Schedule::cron(cron).expect_err(cron);
+        assert!(error.message().contains("is ambiguous"), "{error}");
+    }
 }
 
 fn invalid_inputs_are_named(time: &VirtualRuntime, client: &Client) {

@@ -17,6 +17,8 @@ pub(super) const CASES: &[Case] = cases![
         failed_saga_is_visible_and_can_be_retried;
     [Kv]:
         timed_out_attempt_is_followed_by_compensation;
+    [Kv, Processes]:
+        no_client_of_the_process_resumes_a_saga_whose_action_still_runs;
     [Kv, Listing, Processes]:
         killed_saga_is_finished_by_another_process;
 ];
@@ -33,11 +35,11 @@ fn order(client: &Client) -> Saga {
 
 async fn failed_saga_is_visible_and_can_be_retried(fixture: &Fixture<'_>) {
     let saga = order(&fixture.clients[0]).with_locks("a", ["stock"]).expect("the step exists");
-    let run = saga.start("1/x", b"\xff\n\0").await.expect("start");
+    let run = saga.start("1/x", Some(b"\xff\n\0")).await.expect("start");
     let status = run.drive(async |task| match &*label(task) {
         "c" => Err(SagaFailure::permanent("declined")),
         "-b" => Err("refund refused".into()),
-        _ => Ok(b"\n\xfe".to_vec()),
+        _ => Ok(Some(b"\n\xfe".to_vec())),
     });
     let status = status.await.expect("drive");
     assert_eq!((status.state, status.step.as_deref()), (SagaState::Failed, Some("b")));
@@ -52,17 +54,20 @@ async fn failed_saga_is_visible_and_can_be_retried(fixture: &Fixture<'_>) {
     assert!(order(client).unfinished().await.expect("list").is_empty());
     let run = order(client).retry("1/x").await.expect("retry");
     let status = run.drive(async |task| {
-        assert_eq!((task.input(), task.result("b")), (&b"\xff\n\0"[..], Some(&b"\n\xfe"[..])));
+        assert_eq!(
+            (task.input(), task.result("b")),
+            (Some(&b"\xff\n\0"[..]), Some(&b"\n\xfe"[..]))
+        );
         assert_eq!(task.locks()[0].name().as_str(), "stock");
         calls.push(label(task));
-        Ok(Vec::new())
+        Ok(None)
     });
     let status = status.await.expect("drive");
     assert_eq!(status.state, SagaState::Compensated);
     assert_eq!(calls, ["-b", "-a"]);
     assert_eq!(saga.status("1/x").await.expect("read"), Some(status));
 
-    async fn unexpected(task: &SagaTask) -> Result<Vec<u8>, SagaFailure> {
+    async fn unexpected(task: &SagaTask) -> Result<Option<Vec<u8>>, SagaFailure> {
         panic!("{task:?} belongs to a finished saga")
     }
     let recovery = tokio::spawn(async move { saga.recover(unexpected).await });
@@ -72,21 +77,33 @@ async fn failed_saga_is_visible_and_can_be_retried(fixture: &Fixture<'_>) {
 async fn timed_out_attempt_is_followed_by_compensation(fixture: &Fixture<'_>) {
     let step = SagaStep::new("a").retry(SagaRetry::attempts(1));
     let hasty = fixture.clients[0].saga("slow", [step.clone().timeout(Duration::from_millis(200))]);
-    let run = hasty.start("1", "").await.expect("start");
+    let run = hasty.start("1", None).await.expect("start");
     let action = run.next().await.expect("next").expect("the action is due");
     action.leases().lost().await;
-    assert!(!action.report(Ok(Vec::new())).await.expect("report"));
+    assert!(!action.report(Ok(None)).await.expect("report"));
     let token = action.fencing_token().expect("the store has tokens");
     drop((action, run));
 
     // The compensation has the default timeout, so that it succeeds on a busy machine.
-    let run = fixture.clients[0].saga("slow", [step]).start("1", "").await.expect("continue");
+    let run = fixture.clients[0].saga("slow", [step]).start("1", None).await.expect("continue");
     let status = run.drive(async move |task| {
         assert!(task.is_compensation() && task.fencing_token()? > token);
-        Ok(Vec::new())
+        Ok(None)
     });
     let status = tokio::spawn(status).await.expect("join").expect("drive");
     assert_eq!(status.state, SagaState::Compensated);
+}
+
+async fn no_client_of_the_process_resumes_a_saga_whose_action_still_runs(fixture: &Fixture<'_>) {
+    let [one, other] = [0, 1].map(|index| order(&fixture.clients[index]));
+    let run = one.start("1", None).await.expect("start");
+    let action = run.next().await.expect("next").expect("the action is due");
+    // This stands for the loss of the leases.
+    action.leases().release().await;
+    run.lease().release().await;
+    assert!(other.resume("1").await.expect("resume").is_none());
+    drop((action, run));
+    other.start("1", None).await.expect("continue").release().await;
 }
 
 /// One process per saga is killed, during or after each action and each compensation in turn.
@@ -115,8 +132,8 @@ async fn killed_saga_is_finished_by_another_process(fixture: &Fixture<'_>) {
     while !saga.unfinished().await.expect("list").is_empty() {
         let recovery = saga.recover(async |task| {
             let (id, label) = (task.saga_id(), label(task));
-            assert_eq!(task.input(), id.as_bytes());
-            assert!(task.results().all(|(step, result)| step.as_bytes() == result));
+            assert_eq!(task.input(), Some(id.as_bytes()));
+            assert!(task.results().all(|(step, result)| Some(step.as_bytes()) == result));
             let held: BTreeSet<_> = task.locks().iter().map(|it| it.name().as_str()).collect();
             let steps = COMPLETED.iter().filter(|step| **step <= task.step());
             assert!(steps.map(|step| format!("{id}:{step}")).eq(held), "{id}: {task:?}");
@@ -124,7 +141,7 @@ async fn killed_saga_is_finished_by_another_process(fixture: &Fixture<'_>) {
             log.push_str(&format!("{label} {}\n", task.idempotency_key()));
             match label == "c" && id.starts_with("c-") {
                 true => Err(SagaFailure::permanent("declined")),
-                false => Ok(label.into_bytes()),
+                false => Ok(Some(label.into_bytes())),
             }
         });
         recovery.await.expect("recover");

@@ -30,6 +30,12 @@ const CASES: &[Case<fn(&VirtualRuntime)>] = cases![
         lost_lock_fails_the_attempt_and_is_acquired_again,
         paused_run_cannot_write_after_a_takeover,
         cancelled_report_is_not_overwritten,
+        action_that_returns_late_is_compensated_and_not_repeated,
+        client_does_not_recover_a_saga_whose_action_it_still_runs,
+        undecodable_saga_uses_no_attempt_and_blocks_no_other,
+        absent_and_empty_values_stay_distinct,
+        step_cannot_take_its_own_locks,
+        stored_errors_have_no_credentials,
         start_is_idempotent_until_the_retention_ends,
         largest_saga_can_still_record_its_failure,
         invalid_input_is_named;
@@ -57,7 +63,7 @@ async fn sleep(runtime: &VirtualRuntime, duration: Duration) {
 }
 
 async fn start(saga: &Saga) -> SagaRun {
-    saga.start("1", "").await.expect("start")
+    saga.start("1", None).await.expect("start")
 }
 
 async fn next(run: &SagaRun) -> SagaTask {
@@ -69,7 +75,7 @@ async fn finish(run: SagaRun) -> (Vec<String>, SagaStatus) {
     let mut calls = Vec::new();
     let status = run.drive(async |task| {
         calls.push(label(task));
-        Ok(Vec::new())
+        Ok(None)
     });
     let status = status.await.expect("drive");
     (calls, status)
@@ -82,7 +88,7 @@ async fn attempts_time_out_and_back_off(runtime: &VirtualRuntime, [client, _]: [
     let status = start(&client.saga("s", [step])).await.drive(async |task| {
         starts.push(runtime.now());
         tokens.push(task.locks()[0].fencing_token().unwrap());
-        if task.is_compensation() { Ok(Vec::new()) } else { pending().await }
+        if task.is_compensation() { Ok(None) } else { pending().await }
     });
     let status = status.await.expect("drive");
     assert_eq!(status.state, SagaState::Compensated);
@@ -115,7 +121,7 @@ async fn locks_are_held_until_the_end_unless_released_early(
     let mut calls = Vec::new();
     let status = start(&client.saga("s", steps)).await.drive(async |task| {
         calls.push(format!("{}:{}", label(task), held().await));
-        if label(task) == "d" { Err(SagaFailure::permanent("no")) } else { Ok(Vec::new()) }
+        if label(task) == "d" { Err(SagaFailure::permanent("no")) } else { Ok(None) }
     });
     status.await.expect("drive");
     assert_eq!(calls, ["a:x", "b:xy", "c:x", "d:xz", "-d:xz", "-b:xy", "-a:x"]);
@@ -139,7 +145,7 @@ async fn deadlock_compensates_one_saga(runtime: &VirtualRuntime, [client, other]
         let steps = locks.map(|it| SagaStep::new(it).locks([it]).lock_wait(seconds(3600)));
         let status = start(&client.saga(locks[0], steps)).await.drive(async |_| {
             sleep(runtime, seconds(1)).await;
-            Ok(Vec::new())
+            Ok(None)
         });
         status.await.expect("drive")
     };
@@ -158,7 +164,7 @@ async fn lost_lock_fails_the_attempt_and_is_acquired_again(
     assert_eq!(run.next().await.expect_err("in progress").kind(), ErrorKind::InvalidInput);
     other.force_release("x", &ForceReleaseOptions::default()).await.expect("force release");
     first.leases().lost().await;
-    assert!(!first.report(Ok(Vec::new())).await.expect("report"));
+    assert!(!first.report(Err("interrupted".into())).await.expect("report"));
     first.leases().release().await;
 
     let second = next(&run).await;
@@ -176,7 +182,7 @@ async fn paused_run_cannot_write_after_a_takeover(runtime: &VirtualRuntime, clie
     let task = next(&stale).await;
     assert!(other.resume("1").await.expect("resume").is_none(), "the saga is being run");
     // The report has passed its check of the leases, and is then delayed.
-    let mut report = Box::pin(task.report(Ok(Vec::new())));
+    let mut report = Box::pin(task.report(Ok(None)));
     assert!(poll_at_most(report.as_mut(), 1).await.is_none());
     runtime.pause(seconds(40));
     let run = other.resume("1").await.expect("resume").expect("the lease has expired");
@@ -195,9 +201,9 @@ async fn cancelled_report_is_not_overwritten(runtime: &VirtualRuntime, _: [Clien
     let mut unnoticed = 0;
     for polls in 1..8 {
         let id = polls.to_string();
-        let run = saga.start(&id, "").await.expect("start");
+        let run = saga.start(&id, None).await.expect("start");
         let task = next(&run).await;
-        let noticed = poll_at_most(task.report(Ok(Vec::new())), polls).await;
+        let noticed = poll_at_most(task.report(Ok(None)), polls).await;
         drop(task);
         sleep(runtime, seconds(1)).await;
         let stored = saga.status(&id).await.expect("read").expect("the saga exists").state;
@@ -207,6 +213,100 @@ async fn cancelled_report_is_not_overwritten(runtime: &VirtualRuntime, _: [Clien
         assert_eq!(finish(run).await.1.state, expected);
     }
     assert!(unnoticed > 0, "no report was cancelled after its write");
+}
+
+async fn action_that_returns_late_is_compensated_and_not_repeated(
+    _: &VirtualRuntime,
+    [client, _]: [Client; 2],
+) {
+    let run = start(&client.saga("s", [SagaStep::new("a").timeout(seconds(1))])).await;
+    let action = next(&run).await;
+    action.leases().lost().await;
+    assert!(!action.report(Ok(None)).await.expect("report"));
+    drop(action);
+    let (calls, status) = finish(run).await;
+    assert_eq!(calls, ["-a"]);
+    assert_eq!(status.cause.as_deref(), Some("timed out after 1s, and returned afterwards"));
+}
+
+async fn client_does_not_recover_a_saga_whose_action_it_still_runs(
+    runtime: &VirtualRuntime,
+    [client, _]: [Client; 2],
+) {
+    let saga = client.saga("s", [SagaStep::new("a").retry(SagaRetry::attempts(1))]);
+    let run = start(&saga).await;
+    let action = next(&run).await;
+    runtime.pause(seconds(40));
+    assert!(!run.lease().is_held());
+    assert_eq!(saga.recover(async |_| Ok(None)).await.expect("recover"), []);
+
+    let began = runtime.now();
+    let end_action = async {
+        sleep(runtime, seconds(100)).await;
+        drop((action, run));
+    };
+    let start_again = async {
+        let run = start(&saga).await;
+        assert!(runtime.now().since(began) >= seconds(100), "the action is still running");
+        finish(run).await.0
+    };
+    assert_eq!(tokio::join!(end_action, start_again).1, ["-a"]);
+}
+
+async fn undecodable_saga_uses_no_attempt_and_blocks_no_other(
+    runtime: &VirtualRuntime,
+    [client, _]: [Client; 2],
+) {
+    let saga = client.saga("s", [SagaStep::new("a").retry(SagaRetry::attempts(1))]);
+    for id in ["1", "2"] {
+        saga.start(id, None).await.expect("start").release().await;
+    }
+    let handler = async |task: &SagaTask| match task.saga_id() {
+        "1" => Err(SagaFailure::undecodable("no currency")),
+        _ => Ok(None),
+    };
+    let recovered = saga.recover(handler).await.expect("recover");
+    assert_eq!(recovered, [saga.status("2").await.expect("read").expect("it exists")]);
+    assert_eq!(recovered[0].state, SagaState::Completed);
+
+    let error = start(&saga).await.drive(handler).await.expect_err("it cannot be decoded");
+    assert!(error.message().contains("no currency"), "{error}");
+    sleep(runtime, seconds(1)).await;
+    let (calls, status) = finish(start(&saga).await).await;
+    assert_eq!((calls, status.state), (vec!["a".to_owned()], SagaState::Completed));
+}
+
+async fn absent_and_empty_values_stay_distinct(_: &VirtualRuntime, [client, other]: [Client; 2]) {
+    let results = [("a", None), ("b", Some(vec![])), ("c", Some(vec![1]))];
+    let results = results.map(|(step, result)| (step.to_owned(), result));
+    let saga = client.saga("s", ["a", "b", "c"].map(SagaStep::new));
+    let run = start(&saga).await.drive(async |task| Ok(results[task.results().count()].1.clone()));
+    run.await.expect("drive");
+    let stored = other.saga("s", []).status("1").await.expect("read").expect("it exists");
+    assert_eq!((stored.input, stored.results), (None, results.into()));
+    saga.start("1", Some(b"")).await.expect_err("another input");
+}
+
+async fn step_cannot_take_its_own_locks(_: &VirtualRuntime, [client, _]: [Client; 2]) {
+    let saga = client.saga("s", [SagaStep::new("a").locks(["x"]), SagaStep::new("b")]);
+    let status = start(&saga).await.drive(async |_| {
+        let errors = [
+            client.lock("x").await.map(drop),
+            client.lock("x").try_acquire().await.map(drop),
+            client.multi_lock(["y", "x"].map(|name| client.lock(name))).acquire().await.map(drop),
+            saga.start("1", None).await.map(drop),
+        ];
+        assert_eq!(errors.map(|it| it.map_err(|it| it.kind())), [Err(ErrorKind::Deadlock); 4]);
+        client.lock("y").await?.release().await;
+        Ok(None)
+    });
+    assert_eq!(status.await.expect("drive").state, SagaState::Completed);
+}
+
+async fn stored_errors_have_no_credentials(_: &VirtualRuntime, [client, _]: [Client; 2]) {
+    let run = start(&client.saga("s", [SagaStep::new("a").without_compensation()])).await;
+    let status = run.drive(async |_| Err("cannot reach mysql://app:hunter2@db".into())).await;
+    assert_eq!(status.expect("drive").cause.as_deref(), Some("cannot reach mysql://***@db"));
 }
 
 async fn start_is_idempotent_until_the_retention_ends(
@@ -219,18 +319,18 @@ async fn start_is_idempotent_until_the_retention_ends(
     assert_eq!(saga.unfinished().await.expect("list"), ["1"], "it does not expire");
     let changed = client.saga("s", [SagaStep::new("b")]);
     assert!(changed.unfinished().await.expect("list").is_empty());
-    let error = changed.start("1", "").await.expect_err("other steps");
+    let error = changed.start("1", None).await.expect_err("other steps");
     assert!(error.message().contains("[\"a\"]"), "{error}");
 
     let run = async || finish(start(&saga).await).await;
     let ((first, status), (second, same)) = tokio::join!(run(), run());
     assert_eq!((first.len() + second.len(), status.state), (1, SagaState::Completed));
     assert_eq!(status, same);
-    let error = saga.start("1", "other").await.expect_err("another input");
+    let error = saga.start("1", Some(b"other")).await.expect_err("another input");
     assert!(error.message().contains("another input"), "{error}");
-    finish(saga.start("2", r#"{"a":[30.0],"b":1}"#).await.expect("start")).await;
-    finish(saga.start("2", r#"{"b": 1, "a": [30]}"#).await.expect("equal JSON")).await;
-    saga.start("2", r#"{"a":[31],"b":1}"#).await.expect_err("other JSON");
+    finish(saga.start("2", Some(br#"{"a":[30.0],"b":1}"#)).await.expect("start")).await;
+    finish(saga.start("2", Some(br#"{"b": 1, "a": [30]}"#)).await.expect("equal JSON")).await;
+    saga.start("2", Some(br#"{"a":[31],"b":1}"#)).await.expect_err("other JSON");
     sleep(runtime, seconds(61)).await;
     assert_eq!(saga.status("1").await.expect("read"), None);
     assert_ne!(next(&start(&saga).await).await.idempotency_key(), key);
@@ -239,12 +339,12 @@ async fn start_is_idempotent_until_the_retention_ends(
 async fn largest_saga_can_still_record_its_failure(_: &VirtualRuntime, [client, _]: [Client; 2]) {
     let saga = client.saga("s", [SagaStep::new("a".repeat(16_000))]);
     let input = vec![0; Saga::MAX_DATA];
-    let run = saga.start("errors", input.clone()).await.expect("start");
+    let run = saga.start("errors", Some(&input)).await.expect("start");
     let status = run.drive(async |_| Err(("\0".repeat(1023) + "é").into())).await.expect("drive");
     assert_eq!((status.state, status.cause), (SagaState::Failed, Some("\0".repeat(1023))));
 
-    let run = saga.start("result", input).await.expect("start");
-    let status = run.drive(async |_| Ok(vec![0])).await.expect("drive");
+    let run = saga.start("result", Some(&input)).await.expect("start");
+    let status = run.drive(async |_| Ok(Some(vec![0]))).await.expect("drive");
     assert_eq!(status.state, SagaState::Compensated);
     assert!(status.cause.is_some_and(|it| it.contains("32769 bytes")));
 }
@@ -267,7 +367,7 @@ async fn invalid_input_is_named(_: &VirtualRuntime, [client, _]: [Client; 2]) {
         (saga(step().locks(vec!["x"; 1001])), "1", 0, "1001 locks"),
         (saga(step().locks(vec!["x".repeat(1000); 17])), "1", 0, "16 KiB"),
     ] {
-        let error = saga.start(id, vec![0; input]).await.expect_err(expected);
+        let error = saga.start(id, Some(&vec![0; input])).await.expect_err(expected);
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
         assert!(error.message().contains(expected), "{error}");
     }

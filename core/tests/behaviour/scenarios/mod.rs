@@ -44,6 +44,7 @@ struct Step {
     period: Option<f64>,
     algorithm: Option<String>,
     cron: Option<String>,
+    function: String,
     batched: bool,
     ttl: Option<f64>,
     wait: Option<f64>,

@@ -1,12 +1,12 @@
 //! The steps for the rate limiter, jobs, the cache, sagas and the service registry.
 
 use leasehold::Result;
-use leasehold_ffi::{Handle, LeaseHandle};
+use leasehold_ffi::{Handle, LeaseHandle, LockCall};
 use serde_json::{Value, json};
 
 use super::Step;
 use super::messages::*;
-use super::runner::{Runner, duration, ok};
+use super::runner::{Runner, await_loss, duration, ok};
 
 impl Runner {
     /// Runs a recipe's step, and passes any other step on.
@@ -15,18 +15,14 @@ impl Runner {
         let name = json!({ "name": step.lock });
         let metadata = json!([{ "key": "value", "value": step.value }]);
         match step.r#do.as_str() {
-            "rate" => take_permits(&client, step),
-            "run_once" => run_tick(&open_job(&client, step)?, "JobTryTick", step),
-            "schedule" => {
-                let job = open_job(&client, step)?;
-                (0..step.count).try_for_each(|_| run_tick(&job, "JobNextTick", step).map(drop))?;
-                Ok("ok".into())
-            }
+            "rate" | "peek" | "reset" => use_limiter(&client, step),
+            "run_once" => run_once(&client, step),
+            "schedule" => run_schedule(&client, step),
             "last_run" => {
                 Ok(call(&client, "JobLastRun", name)?["status"].as_str().unwrap_or("none").into())
             }
             "cached" | "write_through" | "invalidate" => use_cache(&client, step),
-            "saga" => run_saga(&client, step),
+            "saga" | "recover" => run_sagas(&client, step),
             "register" => {
                 let request = json!({ "name": step.lock, "id": who, "metadata": metadata });
                 let lease = acquire(&client, "ServiceRegister", request)?.expect("a lease");
@@ -61,15 +57,39 @@ fn report(lease: &LeaseHandle, name: &str, outcome: Value) -> Result<()> {
     release(lease).map(drop)
 }
 
-fn take_permits(client: &Handle, step: &Step) -> Result<Value> {
+fn thrown(message: &str) -> Value {
+    json!({ "type_name": "Failed", "message": message })
+}
+
+/// Reports that a function has failed with the step's `note`, or returned its `value`.
+fn produce(lease: &LeaseHandle, step: &Step) -> Result<()> {
+    match &step.note {
+        Some(note) => {
+            report(lease, "ReportError", json!({ "error": thrown(note), "permanent": false }))
+        }
+        None => report(lease, "ReportValue", json!({ "value": step.value })),
+    }
+}
+
+/// Acquires lock `name` in a function that runs under `enclosing`.
+fn lock_under(client: &Handle, enclosing: &LeaseHandle, name: &str) -> Result<()> {
+    let call = LockCall { name, options: None, owner: None, wait: None, try_only: false };
+    lease(&client.under([enclosing.clone()]).lock(&call)).map(drop)
+}
+
+fn use_limiter(client: &Handle, step: &Step) -> Result<Value> {
     let spec = json!({
         "name": step.lock, "limit": step.capacity, "window": duration(step.period),
         "algorithm": step.algorithm,
     });
     let (limiter, weight) = (open(client, "OpenRateLimiter", spec)?, step.count);
-    let mut decision = match duration(step.wait) {
-        None => call(&limiter, "RateLimiterTryAcquire", json!({ "weight": weight }))?,
-        wait => call(&limiter, "RateLimiterAcquire", json!({ "weight": weight, "wait": wait }))?,
+    let mut decision = match (step.r#do.as_str(), duration(step.wait)) {
+        ("reset", _) => return call(&limiter, "RateLimiterReset", json!({})).map(ok),
+        ("peek", _) => call(&limiter, "RateLimiterPeek", json!({ "weight": weight }))?,
+        (_, None) => call(&limiter, "RateLimiterTryAcquire", json!({ "weight": weight }))?,
+        (_, wait) => {
+            call(&limiter, "RateLimiterAcquire", json!({ "weight": weight, "wait": wait }))?
+        }
     };
     Ok(if decision["allowed"] == true { decision["remaining"].take() } else { "denied".into() })
 }
@@ -79,56 +99,125 @@ fn open_job(client: &Handle, step: &Step) -> Result<Handle> {
     open(client, "OpenJob", spec)
 }
 
-fn run_tick(job: &Handle, message: &str, step: &Step) -> Result<Value> {
-    let Some(tick) = acquire(job, message, json!({}))? else { return Ok("skipped".into()) };
-    report(&tick, "JobReport", json!({ "error": step.note }))?;
-    Ok(if step.note.is_some() { "failed" } else { "ran" }.into())
+fn run_once(client: &Handle, step: &Step) -> Result<Value> {
+    let Some(tick) = acquire(&open_job(client, step)?, "JobTryTick", json!({}))? else {
+        return Ok("skipped".into());
+    };
+    let is_recursive = step.function == "takes_own_lock";
+    let result = if is_recursive { lock_under(client, &tick, &step.lock) } else { Ok(()) };
+    produce(&tick, step)?;
+    result.map(|()| if step.note.is_some() { "failed" } else { "ran" }.into())
+}
+
+fn run_schedule(client: &Handle, step: &Step) -> Result<Value> {
+    let job = open_job(client, step)?;
+    let mut calls = 0;
+    while let Some(tick) = acquire(&job, "JobNextTick", json!({}))? {
+        calls += 1;
+        if calls == step.count && step.function == "cancels" {
+            call(&job, "JobCancel", json!({}))?;
+            await_loss(&tick);
+        } else if calls == step.count {
+            call(&job, "JobStop", json!({}))?;
+        }
+        produce(&tick, step)?;
+    }
+    assert_eq!(calls, step.count);
+    Ok("ok".into())
 }
 
 fn use_cache(client: &Handle, step: &Step) -> Result<Value> {
     let cache = open(client, "CacheOpen", json!({ "name": step.lock, "ttl": "1h" }))?;
     let key = || json!({ "key": "k" });
+    let is_undecodable =
+        |value: Option<&str>| step.function == "undecodable" && value == Some("old");
+    let begin_load = |cache: &Handle, undecodable: &Value| {
+        let request = json!({ "undecodable": undecodable, "error": thrown("old") });
+        acquire(&open(cache, "CacheOpenMiss", key())?, "CacheBeginLoad", request)
+    };
     let lease = match step.r#do.as_str() {
         "invalidate" => return call(&cache, "CacheInvalidate", key()).map(ok),
         "write_through" => acquire(&cache, "CacheBeginWrite", key())?,
         _ => match call(&cache, "CacheGet", key())? {
-            Value::Null => {
-                acquire(&open(&cache, "CacheOpenMiss", key())?, "CacheBeginLoad", json!({}))?
+            entry if entry.is_null() || is_undecodable(entry["value"].as_str()) => {
+                begin_load(&cache, &entry["value"])?
             }
             entry => return Ok(entry["value"].as_str().unwrap_or("absent").into()),
         },
     };
     let lease = lease.expect("a lease");
-    if let Some(error) = &step.note {
-        return report(&lease, "CacheFail", json!({ "error": error })).map(|()| "failed".into());
+    if step.function == "takes_own_lock" {
+        let result = begin_load(&cache.under([lease.clone()]), &Value::Null);
+        return release(&lease).and(result).map(ok);
     }
-    report(&lease, "CacheStore", json!({ "value": step.value }))?;
-    Ok(step.value.as_deref().unwrap_or("absent").into())
+    if is_undecodable(step.value.as_deref()) {
+        report(&lease, "ReportUnencodable", json!({ "error": thrown("old") }))?;
+        return Ok("failed".into());
+    }
+    produce(&lease, step)?;
+    Ok(if step.note.is_some() { "failed" } else { step.value.as_deref().unwrap_or("absent") }
+        .into())
 }
 
-fn run_saga(client: &Handle, step: &Step) -> Result<Value> {
-    let (steps, locks): (Vec<_>, Vec<_>) = (step.locks.iter())
-        .map(|it| {
-            (json!({ "name": it, "has_compensation": true }), json!({ "step": it, "names": [it] }))
-        })
-        .unzip();
+fn run_sagas(client: &Handle, step: &Step) -> Result<Value> {
+    let timeout = (step.function == "late").then_some("2s");
+    let spec = |name| json!({ "name": name, "has_compensation": true, "timeout": timeout });
+    let steps: Vec<_> = step.locks.iter().map(spec).collect();
     let saga = open(client, "OpenSaga", json!({ "name": step.lock, "steps": steps }))?;
-    let request = json!({ "id": step.who, "input": "", "locks": locks });
-    let run = acquire(&saga, "StartSaga", request)?.expect("a run");
     let mut log = Vec::new();
+    let mut drive = |run: LeaseHandle| {
+        let result = drive_saga(client, step, &run, &mut log);
+        release(&run).and(result)
+    };
+    if step.r#do == "recover" {
+        let recovery = open(&saga, "OpenSagaRecovery", json!({}))?;
+        while let Some(run) = acquire(&recovery, "NextRecoveredSaga", json!({}))? {
+            drive(run)?;
+        }
+    } else {
+        let locks: Vec<_> =
+            step.locks.iter().map(|it| json!({ "step": it, "names": [it] })).collect();
+        let request = json!({ "id": step.who, "input": "old", "locks": locks });
+        drive(acquire(&saga, "StartSaga", request)?.expect("a run"))?;
+    }
+    Ok(log.into())
+}
+
+fn drive_saga(client: &Handle, step: &Step, run: &LeaseHandle, log: &mut Vec<Value>) -> Result<()> {
     while let Some(task) = acquire(&run.handle(), "NextSagaTask", json!({}))? {
+        if step.function == "undecodable" {
+            report(&task, "ReportUndecodable", json!({ "error": thrown("old") }))?;
+            continue;
+        }
         let context = call(&task.handle(), "DescribeSagaTask", json!({}))?;
         let name = context["step"].as_str().expect("a step");
-        let undo = context["is_compensation"] == true;
-        log.push(if undo { format!("undo {name}").into() } else { Value::from(name) });
-        if !undo && step.note.as_deref() == Some(name) {
-            report(&task, "FailSagaTask", json!({ "error": "a test", "permanent": true }))?;
+        if context["is_compensation"] == true {
+            log.push(format!("undo {name}").into());
+            report(&task, "ReportValue", json!({}))?;
         } else {
-            report(&task, "CompleteSagaTask", json!({}))?;
+            log.push(name.into());
+            run_action(client, step, &task, name)?;
         }
     }
-    log.push(call(&run.handle(), "GetSagaRunStatus", json!({}))?["state"].take());
-    release(&run).map(|_| log.into())
+    let outcome = call(&run.handle(), "GetSagaOutcome", json!({}))?;
+    log.extend(outcome.get("state").cloned());
+    Ok(())
+}
+
+fn run_action(client: &Handle, step: &Step, task: &LeaseHandle, name: &str) -> Result<()> {
+    let error = thrown(name);
+    match step.function.as_str() {
+        "unencodable" => return report(task, "ReportUnencodable", json!({ "error": error })),
+        "takes_own_lock" if lock_under(client, task, name).is_err() => {
+            return report(task, "ReportError", json!({ "error": error, "permanent": false }));
+        }
+        "late" => drop(await_loss(task)),
+        _ => {}
+    }
+    if step.note.as_deref() == Some(name) {
+        return report(task, "ReportError", json!({ "error": error, "permanent": true }));
+    }
+    report(task, "ReportValue", json!({}))
 }
 
 fn describe(instances: &Value) -> Vec<String> {

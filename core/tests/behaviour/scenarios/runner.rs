@@ -312,7 +312,7 @@ impl Runner {
     }
 }
 
-fn await_loss(lease: &LeaseHandle) -> Option<&'static str> {
+pub(super) fn await_loss(lease: &LeaseHandle) -> Option<&'static str> {
     let (sender, lost) = std::sync::mpsc::channel();
     lease.notify_lost(&CompletionQueue::with_callback(move || _ = sender.send(())), 0);
     lost.recv_timeout(TIMEOUT).expect("a loss");

@@ -66,7 +66,14 @@ impl<'a> Pair<'a> {
     ) -> RateDecision {
         self.clock.0.store(START_US + micros, SeqCst);
         self.server.admin(&["SET", "clock", &(START_US + micros).to_string()]);
-        let [memory, redis] = self.clients.each_ref().map(|client| take(&limiter(client), weight));
+        let [memory, redis] = self.clients.each_ref().map(|client| {
+            let peeked = block_on(limiter(client).peek(weight)).expect("peek");
+            let mut expected = take(&limiter(client), weight);
+            let taken = expected;
+            expected.remaining += if taken.allowed { weight } else { 0 };
+            assert_eq!(peeked, expected, "a peek of weight {weight} at {micros}");
+            taken
+        });
         assert_eq!(memory, redis, "weight {weight} at {micros}: {:?}", limiter(&self.clients[0]));
         memory
     }
@@ -163,6 +170,8 @@ fn a_request_is_one_call_within_the_acl(server: &RedisServer) {
     let [key] = keys.list() else { panic!("expected one key: {keys:?}") };
     assert!((1..=60_001).contains(&server.admin(&["PTTL", &key.text()]).integer()));
     assert_eq!(server.admin(&["HLEN", &key.text()]).integer(), 8, "the log has one entry");
+    block_on(limiter.reset()).expect("reset");
+    assert!(server.admin(&["KEYS", "*"]).list().is_empty());
 }
 
 fn a_lost_reply_is_counted_once(server: &RedisServer) {

@@ -40,7 +40,7 @@ function closeSignal(res) {
 function rateLimit(name, limit, window) {
   return async (req, res, next) => {
     const limiter = client.rateLimiter(`${name}:${req.ip}`, limit, window);
-    const decision = await limiter.tryAcquire();
+    const decision = await limiter.decide();
     if (decision.allowed) return next();
     res.set("Retry-After", String(Math.ceil(decision.retryAfter / 1000)));
     res.status(429).json({ error: "RATE_LIMITED" });

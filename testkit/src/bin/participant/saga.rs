@@ -23,14 +23,14 @@ pub(crate) fn run(client: &Client, id: &str, stop: &str, fail: &str, log: &str) 
             lines().for_each(drop);
         }
     };
-    let run = block_on(saga.start(id, id))?;
+    let run = block_on(saga.start(id, Some(id.as_bytes())))?;
     while let Some(task) = block_on(run.next())? {
         let label = format!("{}{}", if task.is_compensation() { "-" } else { "" }, task.step());
         writeln!(log, "{label} {}", task.idempotency_key())?;
         stop_at(format!("during:{label}"));
         let outcome = match label == fail {
             true => Err(SagaFailure::permanent("declined")),
-            false => Ok(label.clone().into_bytes()),
+            false => Ok(Some(label.clone().into_bytes())),
         };
         block_on(task.report(outcome))?;
         stop_at(format!("after:{label}"));

@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import leasehold.*;
 import org.junit.jupiter.api.AfterEach;
@@ -39,16 +40,42 @@ class BlockingCallbacksTest {
     }
 
     @Test
-    void stoppingAJobInterruptsItsRun() throws Exception {
+    void cancellingAJobInterruptsItsRun() throws Exception {
         CountDownLatch started = new CountDownLatch(1);
         RunningJob job = client.startScheduled("j", EACH_SECOND, tick -> {
             started.countDown();
             Thread.sleep(LONG.toMillis());
         });
         started.await();
+        job.cancel();
         job.stop();
         assertFalse(job.isRunning());
-        assertEquals(JobStatus.ABANDONED, client.lastRun("j").getStatus());
+        assertEquals(JobStatus.CANCELLED, client.lastRun("j").getStatus());
+    }
+
+    @Test
+    void stoppingAJobWaitsForItsRunUnlessTheRunStopsIt() throws Exception {
+        CompletableFuture<RunningJob> job = new CompletableFuture<>();
+        CountDownLatch stopped = new CountDownLatch(1);
+        job.complete(client.startScheduled("j", EACH_SECOND, tick -> {
+            job.get().stop();
+            stopped.countDown();
+            Thread.sleep(200);
+        }));
+        stopped.await();
+        job.get().stop();
+        assertEquals(JobStatus.SUCCEEDED, client.lastRun("j").getStatus());
+    }
+
+    @Test
+    void anActionThatIgnoresItsInterruptIsNotRepeated() throws Exception {
+        List<Integer> attempts = new ArrayList<>();
+        BlockingSagaStep<String> step = BlockingSagaStep.<String>of("a", task -> {
+            attempts.add(task.getAttempt());
+            assertThrows(InterruptedException.class, () -> Thread.sleep(LONG.toMillis()));
+        }).timeout(Duration.ofSeconds(1));
+        assertEquals(SagaState.COMPENSATED, client.saga("s", Codec.jsonString(), List.of(step)).run("x", null).getState());
+        assertEquals(1, attempts.size());
     }
 
     @Test

@@ -9,8 +9,8 @@ suspend fun main(): Unit = coroutineScope {
     // A rate limit for all processes. `acquire` waits for the permits instead.
     println(client.rateLimiter("api:alice", limit = 100, window = 1.minutes).tryAcquire().allowed)
 
-    // Each tick runs in one process. `scheduled` suspends until it is cancelled or the client is closed.
-    launch { client.scheduled("report", cron = "0 2 1 1 *", timezone = "Europe/Berlin") { tick -> check(tick.lease.isHeld) } }
+    // Each tick runs in one process. `run` suspends until the job is stopped or the client is closed.
+    launch { client.scheduled("report", cron = "0 2 1 1 *", timezone = "Europe/Berlin").run { tick -> check(tick.lease.isHeld) } }
     // Inside another scheduler:
     client.runOnce("cleanup", period = 1.hours) { /* delete old rows */ }
     println(client.lastRun("cleanup")?.status)

@@ -1,5 +1,5 @@
 -- Takes a rate limiter's permits, by the rules of recipes/rate_limiter/state.rs. Times are
--- microseconds. A denied request writes nothing.
+-- microseconds. A denied request writes nothing, and neither does a peek.
 --
 -- The key is a hash with the fields of `State`. The log's entries are the fields `first` to `last`,
 -- each `<time> <weight>`.
@@ -10,8 +10,13 @@ local MAX_WAIT = 365 * 24 * 3600 * 1000000
 local key, algorithm, window = next_key(), next_arg(), next_number()
 local limit, capacity, weight, id = next_number(), next_number(), next_number(), next_arg()
 local max_ids_length, slots, retention_ms = next_number(), next_number(), next_number()
+local operation = next_arg()
 
 local state = call('HMGET', key, 'algorithm', 'window', 'at', 'used', 'ids', 'first', 'last')
+if operation == 'reset' then
+  if state[1] then call('DEL', key) end
+  return { 'allowed', capacity, 0 }
+end
 if state[1] and (state[1] ~= algorithm or tonumber(state[2]) ~= window) then
   return { 'conflict', state[1], tonumber(state[2]) }
 end
@@ -52,6 +57,8 @@ if excess > 0 then
   end
   return respond('denied', wait + math.min(at - now_us, window))
 end
+
+if operation == 'peek' then return respond('allowed', 0) end
 
 used = used + weight
 local log = {}

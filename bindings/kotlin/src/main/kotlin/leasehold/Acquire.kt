@@ -71,11 +71,8 @@ internal class Attempt<L : Any>(
     }
 }
 
-/**
- * Runs [block] in a scope that is cancelled if [lease] is lost, and then releases the lease. With [checkRelease], it also
- * throws for a loss that only the release detects.
- */
-internal suspend fun <T> runWithLease(lease: Lease, checkRelease: Boolean = true, block: suspend CoroutineScope.() -> T): T {
+/** Runs [block] in a scope that is cancelled if [lease] is lost, and then releases the lease. */
+internal suspend fun <T> runWithLease(lease: Lease, block: suspend CoroutineScope.() -> T): T {
     val result = try {
         val value = withContext(contextUnder(lease)) {
             // The callback also keeps this coroutine reachable while it is suspended.
@@ -96,7 +93,7 @@ internal suspend fun <T> runWithLease(lease: Lease, checkRelease: Boolean = true
         val onlyScopeCancelled = error is CancellationException && currentCoroutineContext().isActive
         throw (if (onlyScopeCancelled) findLoss(error, lease.name) else null) ?: error
     }
-    if (withContext(NonCancellable) { lease.release() } == ReleaseStatus.LOST && checkRelease) {
+    if (withContext(NonCancellable) { lease.release() } == ReleaseStatus.LOST) {
         throw lease.lostError()
     }
     return result

@@ -50,8 +50,8 @@ public class CacheOptions private constructor(private val values: Values) {
 }
 
 /**
- * The blocking API of a [Cache]. A loader or writer runs on the calling thread, unless it refreshes a stale value. It is
- * interrupted if it times out or loses its lease.
+ * The blocking API of a [Cache]. A loader or writer runs on the calling thread, unless it refreshes a stale value, and
+ * then cannot see the caller's thread-locals. It is interrupted if it times out or loses its lease.
  */
 public class BlockingCache<T : Any> internal constructor(private val cache: Cache<T>) {
     /** The cache's name. */

@@ -147,7 +147,7 @@ public class BlockingClient internal constructor(
      *     }
      *
      * @param locks up to 1,000 locks of this client, in the order of the returned leases.
-     * @param wait the total wait, by default unlimited.
+     * @param wait the total wait, by default the shortest of the locks' own.
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
      */
@@ -227,7 +227,7 @@ public class BlockingClient internal constructor(
 
     /**
      * Runs [body] on a schedule on this thread, until it is interrupted or the client is closed. A run that loses its lease
-     * is interrupted, and the schedule continues. See [Client.scheduled].
+     * is interrupted, and the schedule continues. To let a run finish, use [startScheduled] or close the client.
      */
     @Throws(InterruptedException::class)
     public fun scheduled(name: String, options: JobOptions, body: TaskCallback<BlockingTick>): Unit =
@@ -235,7 +235,7 @@ public class BlockingClient internal constructor(
 
     /** Validates [options], and starts [scheduled] in the background. */
     public fun startScheduled(name: String, options: JobOptions, body: TaskCallback<BlockingTick>): RunningJob =
-        RunningJob(name, ScheduledJob(handle, name, options.toSpec(name)), body)
+        RunningJob(ScheduledJob(handle, name, options.toSpec(name)), body)
 
     /** Runs [body] at most once per [period], and interrupts it if its lease is lost. See [Client.runOnce]. */
     @Throws(Exception::class)
@@ -258,7 +258,7 @@ public class BlockingClient internal constructor(
         steps: List<BlockingSagaStep<I>>,
         options: SagaOptions = SagaOptions(),
     ): BlockingSaga<I> =
-        BlockingSaga(Saga(client, name, steps.map { it.step }, codec, options.ttl?.toKotlinDuration(), options.retention?.toKotlinDuration()))
+        BlockingSaga(Saga(client, name, steps.map { it.step }, codec, true, options.ttl?.toKotlinDuration(), options.retention?.toKotlinDuration()))
 
     /** Returns the registry of a service's instances. */
     public fun service(name: String): BlockingService = BlockingService(client.service(name))

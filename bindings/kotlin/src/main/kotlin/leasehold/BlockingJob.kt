@@ -3,7 +3,6 @@ package leasehold
 import java.time.Duration
 import java.time.Instant
 import kotlinx.coroutines.CoroutineScope
-import kotlinx.coroutines.isActive
 import kotlinx.coroutines.launch
 
 /** An immutable schedule and its options, for the blocking API: `JobOptions.cron("0 2 * * *")`. See [Client.scheduled]. */
@@ -56,24 +55,47 @@ public class BlockingTick internal constructor(tick: Tick) {
     public val lease: BlockingLease = BlockingLease(tick.lease)
 }
 
-/** A job that runs in the background, from [BlockingClient.startScheduled]. It does not keep the JVM running. */
-public class RunningJob internal constructor(name: String, job: ScheduledJob, body: TaskCallback<BlockingTick>) : AutoCloseable {
+/**
+ * A job that runs in the background, from [BlockingClient.startScheduled]. It does not keep the JVM running.
+ *
+ *     RunningJob job = client.startScheduled("report", JobOptions.cron("0 2 * * *"), tick -> System.out.println(tick));
+ *     job.stop();
+ */
+public class RunningJob internal constructor(private val job: ScheduledJob, private val body: TaskCallback<BlockingTick>) : AutoCloseable {
+    @Volatile
+    private var bodyThread: Thread? = null
+
     private val task = Dispatcher.scope.launch {
         try {
-            job.run(body.toBlock())
+            job.run(TaskCallback(::runBody).toBlock())
         } catch (error: Throwable) {
-            if (isActive) Log.warn("job ${quote(name)} has stopped", error)
+            Log.warn("job ${quote(job.name)} has stopped", error)
         }
     }
 
     /** Whether the job is still scheduled. A permanent error, which is logged, also ends it. */
     public val isRunning: Boolean get() = task.isActive
 
-    /** Stops the job. A run in progress is interrupted and awaited. */
+    /** Ends the schedule for good, and waits for a run in progress to finish. The job's body may call it too. */
     @Throws(InterruptedException::class)
     public fun stop() {
-        task.cancel()
-        blockOn { task.join() }
+        job.stop()
+        if (Thread.currentThread() !== bodyThread) blockOn { task.join() }
+    }
+
+    /** Ends the schedule, and interrupts a run in progress. Call [stop] to wait for its end. */
+    public fun cancel(): Unit = job.cancel()
+
+    private fun runBody(tick: BlockingTick) {
+        bodyThread = Thread.currentThread()
+        try {
+            body.run(tick)
+        } catch (error: InterruptedException) {
+            // No caller can interrupt this thread, so it must not end the schedule.
+            throw if (tick.lease.isHeld) IllegalStateException("the run was interrupted", error) else error
+        } finally {
+            bodyThread = null
+        }
     }
 
     /** Calls [stop]. An interrupt only ends the wait, and remains set. */

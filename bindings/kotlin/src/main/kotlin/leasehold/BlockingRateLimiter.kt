@@ -51,5 +51,15 @@ public class BlockingRateLimiter internal constructor(private val limiter: RateL
     public fun acquire(weight: Long = 1, wait: Duration? = null): RateDecision =
         limiter.handle.callBlocking(Protocol.rateLimiterAcquire(weight, wait?.toWaitText()), name)
 
+    /** Like [tryAcquire], but takes nothing. */
+    @JvmOverloads
+    @CheckReturnValue
+    @Throws(InterruptedException::class)
+    public fun peek(weight: Long = 1): RateDecision = limiter.handle.callBlocking(Protocol.rateLimiterPeek(weight), name)
+
+    /** Frees all permits, for example after a successful login. It never fails open. */
+    @Throws(InterruptedException::class)
+    public fun reset(): Unit = limiter.handle.callBlocking(Protocol.rateLimiterReset(), name)
+
     override fun toString(): String = limiter.toString()
 }

@@ -58,7 +58,7 @@ public class BlockingSagaStep<I> private constructor(internal val step: SagaStep
         /** Creates a step whose [action] returns a result, which [codec] encodes. */
         @JvmStatic
         public fun <I, R> of(name: String, codec: Codec<R>, action: LockCallback<SagaTask<I>, R>): BlockingSagaStep<I> =
-            BlockingSagaStep(SagaStep(SagaStepSpec(name, false), { emptyList() }, null) { codec.encode(interruptibly { action.run(it) }) })
+            BlockingSagaStep(SagaStep(SagaStepSpec(name, false), { emptyList() }, null) { resultOf(name, codec, interruptibly { action.run(it) }) })
 
         /** Creates a step whose [action] has no result. */
         @JvmStatic
@@ -66,7 +66,7 @@ public class BlockingSagaStep<I> private constructor(internal val step: SagaStep
             BlockingSagaStep(
                 SagaStep(SagaStepSpec(name, false), { emptyList() }, null) {
                     interruptibly { action.run(it) }
-                    "null".encodeToByteArray()
+                    NO_RESULT
                 },
             )
     }

@@ -1,13 +1,18 @@
 package leasehold
 
+import kotlin.coroutines.ContinuationInterceptor
 import kotlin.time.Duration
-import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.launch
 import leasehold.internal.Handle
 
 /**
  * A cache in the store, from [Client.cache]. Null means that the source has no value, which is cached too. An encoded value
  * has at most 60 KiB. Reuse this object, because it owns the local tier.
+ *
+ *     val users = client.cache<String>("users", ttl = 5.minutes)
+ *     println(users.getOrCompute("42") { "Ada" })
  */
 public class Cache<T : Any> internal constructor(
     client: Client,
@@ -53,25 +58,33 @@ public class Cache<T : Any> internal constructor(
     /**
      * Returns the value of [key]. On a miss, one caller of all processes runs its [loader] while the others wait. An
      * exception from the loader is thrown and not cached. A stale value is returned immediately, and the loader then runs
-     * in the background, outside the caller's coroutine context.
+     * in the background, in the caller's coroutine context without its job and dispatcher. A value that cannot be decoded is
+     * loaded again.
      *
+     * @param key at most 1,000 bytes, together with the cache's name.
+     * @throws DeadlockException if the caller is the key's own loader or writer.
      * @throws LockTimeoutException if the wait for another loader expires.
      * @throws LoadFailedException if the loader of another call of this client fails.
      * @throws LockLostException if the loader was cancelled because it timed out or lost its lease.
      */
     public suspend fun getOrCompute(key: String, loader: suspend () -> T?): T? {
-        handle.call(Protocol.cacheGet(key), name)?.let { entry ->
-            if (entry.stale) refresh(key, loader)
-            return entry.value?.let(codec::decode)
+        var entry = handle.call(Protocol.cacheGet(key), name)
+        while (true) {
+            val decoded = entry?.let { runCatching { it.value?.let(codec::decode) } }
+            if (decoded?.isSuccess == true) {
+                if (entry?.stale == true) refresh(key, loader)
+                return decoded.getOrThrow()
+            }
+            val miss = handle.open(Protocol.cacheOpenMiss(key), name)
+            val load = Protocol.cacheBeginLoad(undecodable = entry?.value, error = decoded?.exceptionOrNull()?.toThrown())
+            attempt(load, miss).awaitOrNull()?.let { return produce(it, loader) }
+            entry = miss.call(Protocol.cacheLoaded(), name)
         }
-        val miss = handle.open(Protocol.cacheOpenMiss(key), name)
-        attempt(Protocol.cacheBeginLoad(), miss).awaitOrNull()?.let { return produce(it, loader) }
-        return miss.call(Protocol.cacheLoaded(), name).value?.let(codec::decode)
     }
 
     /**
      * Runs [writer], which updates the source and returns the new value, and caches that value. Other writers and loaders
-     * of [key] wait meanwhile. If the writer fails, the key is invalidated. See [getOrCompute] for the exceptions.
+     * of [key] wait meanwhile. If the writer fails or returns null, the key is invalidated. See [getOrCompute] for the exceptions.
      */
     public suspend fun writeThrough(key: String, writer: suspend () -> T?): T? =
         produce(attempt(Protocol.cacheBeginWrite(key)).await(), writer)
@@ -80,7 +93,7 @@ public class Cache<T : Any> internal constructor(
     public suspend fun get(key: String): T? = handle.call(Protocol.cacheGet(key), name)?.value?.let(codec::decode)
 
     /** Caches [value], or its absence. A load in progress cannot overwrite it. */
-    public suspend fun set(key: String, value: T?): Unit = handle.call(Protocol.cacheSet(key, value?.let(codec::encode)), name)
+    public suspend fun set(key: String, value: T?): Unit = handle.call(Protocol.cacheSet(key, codec.encodeChecked(value)), name)
 
     /** Removes the value of [key]. The result of a load in progress is not cached. */
     public suspend fun invalidate(key: String): Unit = handle.call(Protocol.cacheInvalidate(key), name)
@@ -91,16 +104,16 @@ public class Cache<T : Any> internal constructor(
 
     private suspend fun refresh(key: String, loader: suspend () -> T?) {
         val lease = attempt(Protocol.cacheBeginRefresh(key)).awaitOrNull() ?: return
+        // The caller's job and dispatcher may end before the refresh does.
+        val context = currentCoroutineContext().minusKey(Job).minusKey(ContinuationInterceptor) + contextOutsideLeases()
         // The core logs a failure.
-        Dispatcher.scope.launch { runCatching { produce(lease, loader) } }
+        Dispatcher.scope.launch(context) { runCatching { produce(lease, loader) } }
     }
 
-    private suspend fun produce(lease: Lease, function: suspend () -> T?): T? = runWithLease(lease, checkRelease = false) {
-        try {
-            coroutineScope { function() }.also { lease.handle.call(Protocol.cacheStore(it?.let(codec::encode)), name) }
-        } catch (error: Throwable) {
-            if (!stopsCaller(error) || !lease.isHeld) lease.handle.callLocal(Protocol.cacheFail(error.toText()), name)
-            throw error
-        }
+    private suspend fun produce(lease: Lease, function: suspend () -> T?): T? = runWithLease(lease) {
+        var decoded: T? = null
+        val encode = { value: T? -> requireFinished(name, value)?.let(codec::encode)?.also { decoded = codec.decode(it) } }
+        lease.runAndReport(encode) { function() }
+        decoded
     }
 }

@@ -37,12 +37,18 @@ internal fun <T> blockOn(block: suspend () -> T): T {
     return result.getCompleted().getOrThrow()
 }
 
-/** Calls a blocking [function], and interrupts it on cancellation. Any other interrupt stays an [InterruptedException]. */
-internal suspend fun <T> interruptibly(function: () -> T): T = try {
-    runInterruptible(block = function)
-} catch (error: CancellationException) {
-    val interrupt = error.causes().firstOrNull { it is InterruptedException }
-    throw if (interrupt != null && currentCoroutineContext().isActive) interrupt else error
+/**
+ * Calls a blocking [function], and interrupts it on cancellation. Any other interrupt stays an [InterruptedException]. If
+ * the function returns all the same, so does this.
+ */
+internal suspend fun <T> interruptibly(function: () -> T): T {
+    var returned: Result<T>? = null
+    return try {
+        runInterruptible { function().also { returned = Result.success(it) } }
+    } catch (error: CancellationException) {
+        val interrupt = error.causes().firstOrNull { it is InterruptedException }
+        (returned ?: throw if (interrupt != null && currentCoroutineContext().isActive) interrupt else error).getOrThrow()
+    }
 }
 
 /** Returns whether [error] is the caller's cancellation or interrupt. A function's own `withTimeout` is an ordinary failure. */
@@ -54,6 +60,3 @@ internal suspend fun throwIfStopped(error: Throwable) {
     if (error is InterruptedException) throw error
     currentCoroutineContext().ensureActive()
 }
-
-/** Returns the text that is recorded for a failure. Lone surrogates are replaced, because a message cannot have them. */
-internal fun Throwable.toText(): String = toString().encodeToByteArray().decodeToString()

@@ -223,7 +223,7 @@ public class Client internal constructor(internal val handle: Handle) {
      *     }
      *
      * @param locks the locks, in the order of the returned leases.
-     * @param wait the total wait, by default unlimited. The locks' own waits are ignored.
+     * @param wait the total wait, by default the shortest of the locks' own.
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
      */
@@ -256,7 +256,7 @@ public class Client internal constructor(internal val handle: Handle) {
      *         transfer(from.fencingToken, to.fencingToken)
      *     }
      *
-     * @param wait the total wait, by default unlimited.
+     * @param wait the total wait, by default the shortest of the locks' own.
      * @throws LockTimeoutException if the wait expires.
      * @throws LockLostException if a lease was lost.
      */
@@ -299,8 +299,9 @@ public class Client internal constructor(internal val handle: Handle) {
         RateLimiter(handle.open(Protocol.openRateLimiter(name, limit, window.toText(), algorithm?.name?.lowercase(), burst, failOpen), name), name)
 
     /**
-     * Runs [block] on a schedule, until the caller is cancelled or the client is closed. Use `launch` to run it in the
-     * background. Each tick starts in at most one process. A failed run is logged and recorded, and the schedule continues.
+     * Creates a schedule, to which [ScheduledJob.run] adds the work. Each tick starts in at most one process.
+     *
+     *     client.scheduled("report", cron = "0 2 * * *").run { tick -> println(tick.scheduledAt) }
      *
      * @param cron five fields, six with leading seconds, or an alias such as `@daily`. Give either this or [every].
      * @param timezone the time zone of [cron], such as `Europe/Berlin`. The default is UTC.
@@ -311,7 +312,8 @@ public class Client internal constructor(internal val handle: Handle) {
      * @param ttl the ttl of a run's lease. The default is 30 s.
      * @throws InvalidInputException if the schedule or an option is invalid.
      */
-    public suspend fun scheduled(
+    @CheckReturnValue
+    public fun scheduled(
         name: String,
         cron: String? = null,
         timezone: String? = null,
@@ -320,11 +322,10 @@ public class Client internal constructor(internal val handle: Handle) {
         grace: Duration? = null,
         maxRunTime: Duration? = null,
         ttl: Duration? = null,
-        block: suspend CoroutineScope.(Tick) -> Unit,
-    ) {
+    ): ScheduledJob {
         val policy = missed?.name?.lowercase()
         val spec = Protocol.openJob(name, cron, every?.toText(), grace?.toText(), maxRunTime?.toText(), policy, timezone, ttl?.toText())
-        ScheduledJob(handle, name, spec).run(block)
+        return ScheduledJob(handle, name, spec)
     }
 
     /**
@@ -375,7 +376,7 @@ public class Client internal constructor(internal val handle: Handle) {
         codec: Codec<I> = Codec.json<I>(),
         ttl: Duration? = null,
         retention: Duration? = null,
-    ): Saga<I> = Saga(this, name, steps, codec, ttl, retention)
+    ): Saga<I> = Saga(this, name, steps, codec, null is I, ttl, retention)
 
     /** Returns the registry of a service's instances, without contacting the store. */
     public fun service(name: String): Service = Service(handle, name)

@@ -4,7 +4,8 @@ import kotlin.reflect.KType
 import kotlin.reflect.typeOf
 
 /**
- * Converts cached values, and the inputs and results of sagas. Use JSON to share them with other languages.
+ * Converts cached values, and the inputs and results of sagas. Use JSON to share them with other languages. A codec
+ * never receives null or `Unit`, which are stored as the absence of a value.
  *
  *     Codec<User> users = new Codec<>() {
  *         public byte[] encode(User user) throws Exception { return mapper.writeValueAsBytes(user); }
@@ -37,12 +38,23 @@ public interface Codec<T> {
 
 @PublishedApi
 internal fun <T> jsonCodec(type: KType): Codec<T> = try {
-    serializationCodec(type)
+    @Suppress("UNCHECKED_CAST")
+    if (type.classifier == Unit::class) UnitCodec as Codec<T> else serializationCodec(type)
 } catch (error: NoClassDefFoundError) {
     throw UnsupportedException(
         "cannot store values as JSON: add org.jetbrains.kotlinx:kotlinx-serialization-json to your dependencies, or pass a Codec",
         ErrorDetails(error),
     )
+}
+
+/** Returns the bytes to store for [value], after it has checked that they can be decoded. */
+internal fun <T> Codec<T>.encodeChecked(value: T?): ByteArray? =
+    if (value == null || value === Unit) null else encode(value).also { decode(it) }
+
+internal object UnitCodec : Codec<Unit> {
+    override fun encode(value: Unit) = "null".encodeToByteArray()
+
+    override fun decode(bytes: ByteArray) = Unit
 }
 
 private object JsonStringCodec : Codec<String> {

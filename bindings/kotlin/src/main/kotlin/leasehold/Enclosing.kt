@@ -2,7 +2,8 @@
  * The leases under which the caller runs.
  *
  * A closing client lets the work under a lease take further locks, and does not wait for the leases of the code that
- * closes it. The core decides that, from the leases that a message's handle has.
+ * closes it. A recipe's function must not wait for its own lock. The core decides both, from the leases that a message's
+ * handle has.
  */
 package leasehold
 
@@ -26,6 +27,9 @@ private fun enter(lease: LeaseHandle): List<LeaseHandle> {
 
 /** Returns the context for the coroutine that [lease] protects. */
 internal fun contextUnder(lease: Lease): CoroutineContext = ENCLOSING.asContextElement(enter(lease.native))
+
+/** Returns the context for background work, for which no enclosing block waits. */
+internal fun contextOutsideLeases(): CoroutineContext = ENCLOSING.asContextElement(emptyList())
 
 /** Runs [body] as the work that this lease protects, and then closes the lease. */
 internal fun <L : BlockingLease, T> L.runScoped(body: (L) -> T): T = use { runUnder(lease) { body(this) } }

@@ -175,6 +175,15 @@ internal data class ServiceMetadataInput(
     fun toJson(): Map<String, Any> = jsonObjectOf("key" to key, "value" to value)
 }
 
+/** An error of the user's code. */
+internal data class Thrown(
+    /** The name of its class or type. */
+    val typeName: String,
+    val message: String,
+) {
+    fun toJson(): Map<String, Any> = jsonObjectOf("type_name" to typeName, "message" to message)
+}
+
 /** Encodes the messages to the native library. */
 internal object Protocol {
     /** Creates an empty history. */
@@ -211,6 +220,10 @@ internal object Protocol {
     fun cacheOpen(name: String, ttl: String, absentTtl: String? = null, failOpen: Boolean? = null, leaseTtl: String? = null, loadTimeout: String? = null, localCapacity: Int? = null, localTtl: String? = null, staleWhileRevalidate: String? = null, wait: String? = null): Spec =
         Spec("CacheOpen", writeJson(jsonObjectOf("name" to name, "ttl" to ttl, "absent_ttl" to absentTtl, "fail_open" to failOpen, "lease_ttl" to leaseTtl, "load_timeout" to loadTimeout, "local_capacity" to localCapacity, "local_ttl" to localTtl, "stale_while_revalidate" to staleWhileRevalidate, "wait" to wait)))
 
+    /** Opens a cache's handle for memoizing one function. It never gets another function's values. */
+    fun cacheForFunction(name: String, source: String): Spec =
+        Spec("CacheForFunction", writeJson(jsonObjectOf("name" to name, "source" to source)))
+
     /** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
     fun cacheGet(key: String): Request<CacheEntry?> =
         Request("CacheGet", writeJson(jsonObjectOf("key" to key))) { v -> if (v == null) null else toCacheEntry(v) }
@@ -231,8 +244,8 @@ internal object Protocol {
      * Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
      * value, which `CacheLoaded` then returns.
      */
-    fun cacheBeginLoad(): Acquisition =
-        Acquisition("CacheBeginLoad", writeJson(jsonObjectOf()))
+    fun cacheBeginLoad(error: Thrown? = null, undecodable: ByteArray? = null): Acquisition =
+        Acquisition("CacheBeginLoad", writeJson(jsonObjectOf("error" to error?.let { it.toJson() }, "undecodable" to undecodable?.let { rangeOf(it) })), undecodable)
 
     /** Returns the value of a miss for which `CacheBeginLoad` has returned no lease. */
     fun cacheLoaded(): Request<CacheEntry> =
@@ -251,20 +264,6 @@ internal object Protocol {
      */
     fun cacheBeginWrite(key: String): Acquisition =
         Acquisition("CacheBeginWrite", writeJson(jsonObjectOf("key" to key)))
-
-    /**
-     * Caches the value that was produced under a lease, or its absence. Returns false if the key was
-     * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
-     */
-    fun cacheStore(value: ByteArray? = null): Request<Boolean> =
-        Request("CacheStore", writeJson(jsonObjectOf("value" to value?.let { rangeOf(it) })), value) { v -> v as Boolean }
-
-    /**
-     * Reports that no value was produced under a lease. The client's callers that wait for the load fail
-     * too, and the error of a refresh is logged.
-     */
-    fun cacheFail(error: String): Request<Unit> =
-        Request("CacheFail", writeJson(jsonObjectOf("error" to error))) {}
 
     /**
      * Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
@@ -425,7 +424,7 @@ internal object Protocol {
 
     /**
      * Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
-     * once the client is closed. An error is permanent.
+     * once the job is stopped or the client is closed. An error is permanent.
      */
     fun jobNextTick(): Acquisition =
         Acquisition("JobNextTick", writeJson(jsonObjectOf()))
@@ -438,12 +437,13 @@ internal object Protocol {
     fun jobDescribeTick(): Request<Instant> =
         Request("JobDescribeTick", writeJson(jsonObjectOf())) { v -> Instant.EPOCH + toDuration((v as Number).toDouble()) }
 
-    /**
-     * Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
-     * lease does not make it fail. A tick that is released without a report is abandoned.
-     */
-    fun jobReport(error: String? = null): Request<Unit> =
-        Request("JobReport", writeJson(jsonObjectOf("error" to error))) {}
+    /** Ends a job's schedule, and lets a run in progress finish. It does not contact the store. */
+    fun jobStop(): Request<Unit> =
+        Request("JobStop", writeJson(jsonObjectOf())) {}
+
+    /** Like `JobStop`, but a run in progress is told that its lease is lost. */
+    fun jobCancel(): Request<Unit> =
+        Request("JobCancel", writeJson(jsonObjectOf())) {}
 
     /** Returns the most recent run of a job, if it has run, through a client or a job. */
     fun jobLastRun(name: String): Request<JobRun?> =
@@ -548,7 +548,7 @@ internal object Protocol {
     fun getStats(): Request<Stats> =
         Request("GetStats", writeJson(jsonObjectOf())) { v -> toStats(v) }
 
-    /** Acquires all locks or none. Their own waits are ignored. */
+    /** Acquires all locks or none. The default `wait` is the shortest of their own. */
     fun acquireAll(locks: List<LockSpec>, tryOnly: Boolean? = null, wait: String? = null): Acquisition =
         Acquisition("AcquireAll", writeJson(jsonObjectOf("locks" to locks.map { it.toJson() }, "try_only" to tryOnly, "wait" to wait)))
 
@@ -559,6 +559,26 @@ internal object Protocol {
     /** Returns one result per requested lock, for the lease of `TryAcquireEach`. */
     fun eachResults(): Request<List<EachResult>> =
         Request("EachResults", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toEachResult(it) } }
+
+    /** Reports that the function returned, even if its lease was lost or its caller cancelled meanwhile. */
+    fun reportValue(value: ByteArray? = null): Request<Unit> =
+        Request("ReportValue", writeJson(jsonObjectOf("value" to value?.let { rangeOf(it) })), value) {}
+
+    /** Reports that the function failed. */
+    fun reportError(error: Thrown, permanent: Boolean): Request<Unit> =
+        Request("ReportError", writeJson(jsonObjectOf("error" to error.toJson(), "permanent" to permanent))) {}
+
+    /** Reports that the function returned a value that cannot be encoded. */
+    fun reportUnencodable(error: Thrown): Request<Unit> =
+        Request("ReportUnencodable", writeJson(jsonObjectOf("error" to error.toJson()))) {}
+
+    /** Reports that a stored value that the function needs cannot be decoded. */
+    fun reportUndecodable(error: Thrown): Request<Unit> =
+        Request("ReportUndecodable", writeJson(jsonObjectOf("error" to error.toJson()))) {}
+
+    /** Reports that the function ended early, because its caller was cancelled or its lease was lost. */
+    fun reportCancelled(): Request<Unit> =
+        Request("ReportCancelled", writeJson(jsonObjectOf())) {}
 
     /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
     fun openRateLimiter(name: String, limit: Long, window: String, algorithm: String? = null, burst: Long? = null, failOpen: Boolean? = null): Spec =
@@ -574,6 +594,14 @@ internal object Protocol {
      */
     fun rateLimiterAcquire(weight: Long, wait: String? = null): Request<RateDecision> =
         Request("RateLimiterAcquire", writeJson(jsonObjectOf("weight" to weight, "wait" to wait))) { v -> toRateDecision(v) }
+
+    /** Returns whether `weight` permits are available, without taking any. */
+    fun rateLimiterPeek(weight: Long): Request<RateDecision> =
+        Request("RateLimiterPeek", writeJson(jsonObjectOf("weight" to weight))) { v -> toRateDecision(v) }
+
+    /** Frees all permits of a rate limiter. */
+    fun rateLimiterReset(): Request<Unit> =
+        Request("RateLimiterReset", writeJson(jsonObjectOf())) {}
 
     /** Registers an instance of a service, and always returns a lease. Releasing it deregisters. */
     fun serviceRegister(name: String, metadata: List<ServiceMetadataInput>, id: String? = null, ttl: String? = null, wait: String? = null): Acquisition =
@@ -621,8 +649,8 @@ internal object Protocol {
      * Starts a saga through its definition, and always returns the lease of its run. If the id exists,
      * it waits until no other process runs that saga, and continues it.
      */
-    fun startSaga(id: String, input: ByteArray, locks: List<SagaStepLocks>): Acquisition =
-        Acquisition("StartSaga", writeJson(jsonObjectOf("id" to id, "input" to rangeOf(input), "locks" to locks.map { it.toJson() })), input)
+    fun startSaga(id: String, locks: List<SagaStepLocks>, input: ByteArray? = null): Acquisition =
+        Acquisition("StartSaga", writeJson(jsonObjectOf("id" to id, "locks" to locks.map { it.toJson() }, "input" to input?.let { rangeOf(it) })), input)
 
     /**
      * Takes over a saga through its definition. Returns the lease of its run, or no lease if another
@@ -643,16 +671,17 @@ internal object Protocol {
     fun listSagas(): Request<List<SagaStatus>> =
         Request("ListSagas", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { toSagaStatus(it) } }
 
-    /**
-     * Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
-     * and drive each run that it returns.
-     */
-    fun listUnfinishedSagas(): Request<List<String>> =
-        Request("ListUnfinishedSagas", writeJson(jsonObjectOf())) { v -> (v as List<*>).map { it as String } }
+    /** Opens one pass over the unfinished sagas of a definition. */
+    fun openSagaRecovery(): Spec =
+        Spec("OpenSagaRecovery", writeJson(jsonObjectOf()))
+
+    /** Takes over the next saga of a recovery. Returns the lease of its run, or no lease after the last. */
+    fun nextRecoveredSaga(): Acquisition =
+        Acquisition("NextRecoveredSaga", writeJson(jsonObjectOf()))
 
     /**
      * Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
-     * previous task must have been released. The last parts of the lease are the context's `locks`.
+     * previous task's function must have ended, and its lease must have been released. The last parts of the lease are the context's `locks`.
      * 
      * The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
      * error: release it and request the next task, which fails if the run cannot continue.
@@ -660,21 +689,16 @@ internal object Protocol {
     fun nextSagaTask(): Acquisition =
         Acquisition("NextSagaTask", writeJson(jsonObjectOf()))
 
-    /** Returns the status of a run's saga, without contacting the store. */
-    fun getSagaRunStatus(): Request<SagaStatus> =
-        Request("GetSagaRunStatus", writeJson(jsonObjectOf())) { v -> toSagaStatus(v) }
+    /**
+     * Returns the status of a run that has no more tasks, without contacting the store. It is absent only
+     * if a recovery has skipped the saga.
+     */
+    fun getSagaOutcome(): Request<SagaStatus?> =
+        Request("GetSagaOutcome", writeJson(jsonObjectOf())) { v -> if (v == null) null else toSagaStatus(v) }
 
     /** Describes a task, without contacting the store. */
     fun describeSagaTask(): Request<SagaContext> =
         Request("DescribeSagaTask", writeJson(jsonObjectOf())) { v -> toSagaContext(v) }
-
-    /** Reports that a task succeeded. It is ignored if the task's lease was lost. */
-    fun completeSagaTask(result: ByteArray? = null): Request<Unit> =
-        Request("CompleteSagaTask", writeJson(jsonObjectOf("result" to result?.let { rangeOf(it) })), result) {}
-
-    /** Reports that a task failed. It is ignored if the task's lease was lost. */
-    fun failSagaTask(error: String, permanent: Boolean? = null): Request<Unit> =
-        Request("FailSagaTask", writeJson(jsonObjectOf("error" to error, "permanent" to permanent))) {}
 
     /** Creates a tracer. */
     fun openTracer(): Spec =
@@ -958,7 +982,7 @@ private fun ByteArray.toSagaContext(v: Any?): SagaContext = SagaContext(
     v.field("idempotency_key") as String,
     v.field("action_key") as String,
     if (v.field("fencing_token") == null) null else (v.field("fencing_token") as Number).toLong(),
-    copyOfRange(v.field("input") as List<*>),
+    if (v.field("input") == null) null else copyOfRange(v.field("input") as List<*>),
     (v.field("results") as List<*>).map { toSagaStepResult(it) },
     (v.field("locks") as List<*>).map { toSagaLock(it) },
 )
@@ -975,7 +999,7 @@ private fun ByteArray.toSagaStatus(v: Any?): SagaStatus = SagaStatus(
     toSagaState(v.field("state")),
     if (v.field("step") == null) null else v.field("step") as String,
     (v.field("attempts") as Number).toInt(),
-    copyOfRange(v.field("input") as List<*>),
+    if (v.field("input") == null) null else copyOfRange(v.field("input") as List<*>),
     (v.field("results") as List<*>).map { toSagaStepResult(it) },
     if (v.field("failed_step") == null) null else v.field("failed_step") as String,
     if (v.field("cause") == null) null else v.field("cause") as String,
@@ -984,7 +1008,7 @@ private fun ByteArray.toSagaStatus(v: Any?): SagaStatus = SagaStatus(
 
 private fun ByteArray.toSagaStepResult(v: Any?): SagaStepResult = SagaStepResult(
     v.field("step") as String,
-    copyOfRange(v.field("value") as List<*>),
+    if (v.field("value") == null) null else copyOfRange(v.field("value") as List<*>),
 )
 
 private fun ByteArray.toServiceInstance(v: Any?): ServiceInstance = ServiceInstance(

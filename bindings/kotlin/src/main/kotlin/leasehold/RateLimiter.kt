@@ -12,7 +12,12 @@ public enum class RateAlgorithm {
     TOKEN_BUCKET,
 }
 
-/** A rate limit that all clients of a store share, from [Client.rateLimiter]. */
+/**
+ * A rate limit that all clients of a store share, from [Client.rateLimiter].
+ *
+ *     val limiter = client.rateLimiter("api:alice", 100, 1.minutes)
+ *     if (!limiter.tryAcquire().allowed) println("too many requests")
+ */
 public class RateLimiter internal constructor(
     internal val handle: Handle,
     /** The limiter's name. */
@@ -33,6 +38,12 @@ public class RateLimiter internal constructor(
      */
     public suspend fun acquire(weight: Long = 1, wait: Duration? = null): RateDecision =
         handle.call(Protocol.rateLimiterAcquire(weight, wait?.toWaitText()), name)
+
+    /** Like [tryAcquire], but takes nothing. */
+    public suspend fun peek(weight: Long = 1): RateDecision = handle.call(Protocol.rateLimiterPeek(weight), name)
+
+    /** Frees all permits, for example after a successful login. It never fails open. */
+    public suspend fun reset(): Unit = handle.call(Protocol.rateLimiterReset(), name)
 
     override fun toString(): String = "<RateLimiter ${quote(name)}>"
 }

@@ -98,7 +98,13 @@ internal data class CacheEntry(
     val value: ByteArray?,
     /** Whether the entry is older than its ttl, and is served until it has been refreshed. */
     val stale: Boolean,
-)
+) {
+    private fun values() = listOf(value?.asList(), stale)
+
+    override fun equals(other: Any?): Boolean = other is CacheEntry && values() == other.values()
+
+    override fun hashCode(): Int = values().hashCode()
+}
 
 /** Identifies the process of a holder or waiter, for diagnostics. */
 public data class ClientInfo(
@@ -237,7 +243,7 @@ public data class JobRun(
     val finishedAt: Instant?,
     /** Whether the run is in progress, or how it ended. */
     val status: JobStatus,
-    /** The first 1,024 bytes of a failed run's error. */
+    /** The type of a failed run's error. Its text is only logged, because it may contain secrets. */
     val error: String?,
     /** The fencing token of the run's lease. */
     val fencingToken: Long,
@@ -255,6 +261,8 @@ public enum class JobStatus {
     FAILED,
     /** The run reached the maximum run time. */
     TIMED_OUT,
+    /** The run was cancelled, or its client was closed before it had finished. */
+    CANCELLED,
     /** The run's lease ended without an outcome, for example because its process crashed. */
     ABANDONED,
 }
@@ -476,7 +484,7 @@ internal data class MetricSeries(
 
 /** A rate limiter's response to a request for permits. */
 public data class RateDecision(
-    /** Whether the permits were taken. A denied request takes none. */
+    /** Whether the permits were available. A denied request takes none. */
     val allowed: Boolean,
     /** How many permits are available after this request. */
     val remaining: Long,
@@ -549,8 +557,8 @@ public data class SagaContext(
     val actionKey: String,
     /** Greater than the tokens of all earlier attempts in this saga, unless the store issues none. */
     val fencingToken: Long?,
-    /** The saga's input. */
-    val input: ByteArray,
+    /** The saga's input, if it has one. */
+    val input: ByteArray?,
     /**
      * The results of the actions that succeeded, in order. The step that failed has none, but is
      * compensated too.
@@ -559,7 +567,7 @@ public data class SagaContext(
     /** The locks that are held for this step and the earlier ones. */
     val locks: List<SagaLock>,
 ) {
-    private fun values() = listOf(sagaId, step, isCompensation, attempt, idempotencyKey, actionKey, fencingToken, input.asList(), results, locks)
+    private fun values() = listOf(sagaId, step, isCompensation, attempt, idempotencyKey, actionKey, fencingToken, input?.asList(), results, locks)
 
     override fun equals(other: Any?): Boolean = other is SagaContext && values() == other.values()
 
@@ -598,8 +606,8 @@ public data class SagaStatus(
     val step: String?,
     /** The number of attempts of that action or compensation so far. */
     val attempts: Int,
-    /** The input with which it was started. */
-    val input: ByteArray,
+    /** The input with which it was started, if it has one. */
+    val input: ByteArray?,
     /** The results of the actions that succeeded, in order. */
     val results: List<SagaStepResult>,
     /** The step whose action failed, which caused the compensation. */
@@ -609,7 +617,7 @@ public data class SagaStatus(
     /** The error of the last failed attempt of `step`. */
     val lastError: String?,
 ) {
-    private fun values() = listOf(id, state, step, attempts, input.asList(), results, failedStep, cause, lastError)
+    private fun values() = listOf(id, state, step, attempts, input?.asList(), results, failedStep, cause, lastError)
 
     override fun equals(other: Any?): Boolean = other is SagaStatus && values() == other.values()
 
@@ -620,10 +628,10 @@ public data class SagaStatus(
 public data class SagaStepResult(
     /** The step's name. */
     val step: String,
-    /** What its action returned. */
-    val value: ByteArray,
+    /** What its action returned, unless that was nothing. */
+    val value: ByteArray?,
 ) {
-    private fun values() = listOf(step, value.asList())
+    private fun values() = listOf(step, value?.asList())
 
     override fun equals(other: Any?): Boolean = other is SagaStepResult && values() == other.values()
 

@@ -64,8 +64,11 @@ public class SagaTask<I> internal constructor(
     /** Whether the attempt has all its leases, and has not timed out. */
     public val isHeld: Boolean get() = lease.isHeld
 
-    /** Returns the result of the action of [step], or null if it has not succeeded. */
-    public fun <R> result(step: String, codec: Codec<R>): R? = context.results.decode(step, codec)
+    /**
+     * Returns the result of the action of [step], or null if it has not succeeded or has none. Do not catch the exception for
+     * a result that cannot be decoded: it leaves the saga to a process that can, and uses no attempt.
+     */
+    public fun <R> result(step: String, codec: Codec<R>): R? = decoding { context.results.decode(step, codec) }
 
     /** Returns the result of the action of [step], decoded from JSON, or null if it has not succeeded. */
     public inline fun <reified R> result(step: String): R? = result(step, Codec.json<R?>())
@@ -76,7 +79,7 @@ public class SagaStep<I> internal constructor(
     internal val spec: SagaStepSpec,
     internal val locks: (I) -> List<String>,
     internal val compensate: (suspend (SagaTask<I>) -> Unit)?,
-    internal val action: suspend (SagaTask<I>) -> ByteArray,
+    internal val action: suspend (SagaTask<I>) -> StepResult,
 ) {
     @PublishedApi
     internal constructor(
@@ -88,7 +91,7 @@ public class SagaStep<I> internal constructor(
         retry: SagaRetry?,
         compensationRetry: SagaRetry?,
         releaseEarly: Boolean,
-        action: suspend (SagaTask<I>) -> ByteArray,
+        action: suspend (SagaTask<I>) -> StepResult,
     ) : this(
         SagaStepSpec(name, compensate != null, compensationRetry?.toSpec(), lockWait?.toWaitText(), releaseEarly, retry?.toSpec(), timeout?.toText()),
         locks,
@@ -105,7 +108,8 @@ public class SagaStep<I> internal constructor(
  *
  * @param compensate undoes the action. It also runs for the step that failed, so it must succeed if there is nothing to undo.
  * @param locks returns the names of the locks that the step needs for an input.
- * @param timeout the time after which an attempt is cancelled. The default is 60 s.
+ * @param timeout the time after which an attempt is cancelled. The default is 60 s. An action that returns all the same
+ *   is compensated, and is not repeated.
  * @param lockWait how long an attempt waits for its locks. The default is 60 s.
  * @param releaseEarly releases the step's locks after its action, instead of at the end of the saga.
  * @param codec encodes the action's result, by default as JSON.
@@ -121,6 +125,20 @@ public inline fun <I, reified R> sagaStep(
     releaseEarly: Boolean = false,
     codec: Codec<R> = Codec.json<R>(),
     noinline action: suspend (SagaTask<I>) -> R,
-): SagaStep<I> = SagaStep(name, compensate, locks, timeout, lockWait, retry, compensationRetry, releaseEarly) { codec.encode(action(it)) }
+): SagaStep<I> = SagaStep(name, compensate, locks, timeout, lockWait, retry, compensationRetry, releaseEarly) { resultOf(name, codec, action(it)) }
 
-internal fun <R> List<SagaStepResult>.decode(step: String, codec: Codec<R>): R? = find { it.step == step }?.let { codec.decode(it.value) }
+/** Encodes what an action has returned. That is a step of its own, because its failure does not repeat the action. */
+internal typealias StepResult = () -> ByteArray?
+
+internal val NO_RESULT: StepResult = { null }
+
+@PublishedApi
+internal fun <R> resultOf(step: String, codec: Codec<R>, value: R): StepResult = { codec.encodeChecked(requireFinished(step, value)) }
+
+internal fun <R> List<SagaStepResult>.decode(step: String, codec: Codec<R>): R? = find { it.step == step }?.value?.let(codec::decode)
+
+internal fun <T> decoding(decode: () -> T): T = try {
+    decode()
+} catch (error: Exception) {
+    throw UndecodableException(error)
+}

@@ -2,9 +2,6 @@ package leasehold
 
 import java.time.Instant
 import kotlinx.coroutines.CoroutineScope
-import kotlinx.coroutines.NonCancellable
-import kotlinx.coroutines.coroutineScope
-import kotlinx.coroutines.withContext
 import leasehold.internal.Handle
 
 /** What a job does with ticks that passed while no process could run them. */
@@ -27,22 +24,50 @@ public class Tick internal constructor(
     public val lease: Lease,
 )
 
-internal class ScheduledJob(client: Handle, private val name: String, spec: Spec) {
+/**
+ * A schedule of which each tick starts on at most one process, from [Client.scheduled]. Runs do not overlap.
+ *
+ *     val job = client.scheduled("report", cron = "0 2 * * *")
+ *     val running = launch { job.run { tick -> println(tick.scheduledAt) } }
+ *     job.stop()
+ *     running.join()
+ */
+public class ScheduledJob internal constructor(
+    client: Handle,
+    /** The name of the job and of its lock. */
+    public val name: String,
+    spec: Spec,
+) {
     private val handle = client.open(spec, name)
 
-    suspend fun run(block: suspend CoroutineScope.(Tick) -> Unit) {
+    /**
+     * Runs [block] for each tick that this process claims, until the job is stopped or the client is closed. A run that
+     * fails is logged and recorded, and the schedule continues. Cancelling the caller cancels a run in progress.
+     *
+     * @throws LockException if the schedule cannot continue, for example on a store without the key-value API.
+     */
+    public suspend fun run(block: suspend CoroutineScope.(Tick) -> Unit) {
         while (true) {
             val lease = claim(Protocol.jobNextTick()) ?: return
             try {
                 runTick(lease, block)
-            } catch (error: Exception) {
+            } catch (error: Throwable) {
                 if (stopsCaller(error)) throw error
-                Log.warn("a run of job ${quote(name)} failed", error)
+                // The core has logged why the lease was lost.
+                if (error !is LockLostException || error.lock != name) Log.warn("a run of job ${quote(name)} failed", error)
             }
         }
     }
 
-    suspend fun runOnce(block: suspend CoroutineScope.(Tick) -> Unit): Boolean {
+    /** Ends the schedule for good, without waiting. A run in progress finishes, and [run] returns after it. */
+    public fun stop(): Unit = handle.callLocal(Protocol.jobStop(), name)
+
+    /** Like [stop], but cancels a run in progress. The lock stays held until the run has ended. */
+    public fun cancel(): Unit = handle.callLocal(Protocol.jobCancel(), name)
+
+    override fun toString(): String = "<ScheduledJob ${quote(name)}>"
+
+    internal suspend fun runOnce(block: suspend CoroutineScope.(Tick) -> Unit): Boolean {
         runTick(claim(Protocol.jobTryTick()) ?: return false, block)
         return true
     }
@@ -50,16 +75,7 @@ internal class ScheduledJob(client: Handle, private val name: String, spec: Spec
     private suspend fun claim(message: Acquisition) = Attempt(handle, message, name) { Lease(name, it) }.awaitOrNull()
 
     private suspend fun runTick(lease: Lease, block: suspend CoroutineScope.(Tick) -> Unit) = runWithLease(lease) {
-        try {
-            coroutineScope { block(Tick(lease.handle.callLocal(Protocol.jobDescribeTick(), name), lease)) }
-        } catch (error: Throwable) {
-            // A run that was stopped counts as abandoned. A loss is reported, so that the core can record a timeout.
-            if (!lease.isHeld || !stopsCaller(error)) report(lease, error.toText())
-            throw error
-        }
-        report(lease, null)
+        val tick = Tick(lease.handle.callLocal(Protocol.jobDescribeTick(), name), lease)
+        lease.runAndReport<Unit>(encode = { null }) { block(tick) }
     }
-
-    private suspend fun report(lease: Lease, error: String?) =
-        withContext(NonCancellable) { lease.handle.call(Protocol.jobReport(error), name) }
 }

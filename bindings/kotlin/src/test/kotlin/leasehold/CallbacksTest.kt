@@ -7,11 +7,15 @@ import kotlin.test.assertNull
 import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
+import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.CoroutineName
 import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeout
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
@@ -33,25 +37,54 @@ internal class CallbacksTest {
     }
 
     @Test
-    fun `a cancelled job abandons its run and frees its lock`() = Store.MEMORY.test { client ->
-        cancelInside { hang -> client.scheduled("j", every = 1.seconds, ttl = 1.hours) { hang() } }
+    fun `cancelling its caller cancels a run and frees its lock`() = Store.MEMORY.test { client ->
+        cancelInside { hang -> client.scheduled("j", every = 1.seconds, ttl = 1.hours).run { hang() } }
         awaitNoLocks(client)
-        assertEquals(JobStatus.ABANDONED, client.lastRun("j")?.status)
+        assertEquals(JobStatus.CANCELLED, client.lastRun("j")?.status)
     }
 
     @Test
     fun `a run that fails while its job is cancelled does not fail the caller`() = Store.MEMORY.test { client ->
-        cancelInside { hang -> client.scheduled("j", every = 1.seconds) { runCatching { hang() }.onFailure { error("disk full") } } }
+        cancelInside { hang -> client.scheduled("j", every = 1.seconds).run { runCatching { hang() }.onFailure { error("disk full") } } }
         assertEquals(JobStatus.FAILED, client.lastRun("j")?.status)
     }
 
     @Test
     fun `a run is cancelled at its maximum run time`() = Store.MEMORY.test { client ->
         coroutineScope {
-            val job = launch { client.scheduled("j", every = 1.seconds, maxRunTime = 200.milliseconds) { awaitCancellation() } }
+            val job = launch { client.scheduled("j", every = 1.seconds, maxRunTime = 200.milliseconds).run { awaitCancellation() } }
             eventually("a timeout") { client.lastRun("j")?.status == JobStatus.TIMED_OUT }
             job.cancel()
         }
+    }
+
+    @Test
+    fun `nothing that a run throws ends the schedule`() = Store.MEMORY.test { client ->
+        val job = client.scheduled("j", every = 20.milliseconds)
+        val errors = mutableListOf(NotImplementedError("password=hunter2"), CancellationException())
+        job.run {
+            if (errors.size == 1) job.stop()
+            throw errors.removeAt(errors.lastIndex)
+        }
+        assertEquals("kotlin.NotImplementedError", client.lastRun("j")?.error)
+    }
+
+    @Test
+    fun `a refresh has its caller's context`() = Store.MEMORY.test { client ->
+        val cache = client.cache<String>("c", 50.milliseconds, staleWhileRevalidate = 1.hours)
+        cache.set("k", "old")
+        withContext(CoroutineName("acme")) {
+            eventually("a refresh") { cache.getOrCompute("k") { currentCoroutineContext()[CoroutineName]?.name } != "old" }
+        }
+        assertEquals("acme", cache.get("k"))
+    }
+
+    @Test
+    fun `a result that a step cannot decode uses no attempt`() = Store.MEMORY.test { client ->
+        val first = sagaStep<Unit, String>("a") { "text" }
+        val saga = client.saga("s", listOf(first, sagaStep<Unit, Int?>("b") { it.result<Int>("a") }))
+        assertFailsWith<InvalidInputException> { saga.run("x", Unit) }
+        assertEquals(SagaState.RUNNING to 0, saga.status("x")?.let { it.state to it.attempts })
     }
 
     @Test

@@ -28,8 +28,8 @@ internal class ReadmeTest {
     @Test
     fun `the tour runs`() {
         val result = runExample("TourKt", "Tour.kt", "kotlin", Store.SQLITE.url())
-        val (tokensLine, leaderLine, barrierLine) = result.stdout.lines()
-        assertContains(tokensLine, Regex("""\[\d+, \d+]"""))
+        val (tokenLine, leaderLine, barrierLine) = result.stdout.lines()
+        assertContains(tokenLine, Regex("""^\d+$"""))
         assertEquals("10.0.0.7:5432 leads" to "all parties have arrived", leaderLine to barrierLine)
     }
 

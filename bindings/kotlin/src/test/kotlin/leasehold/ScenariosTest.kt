@@ -11,21 +11,22 @@ import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
 import kotlinx.coroutines.CancellationException
-import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Deferred
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.async
+import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.channels.ReceiveChannel
-import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.firstOrNull
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.job
-import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeout
 import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.Json
@@ -212,14 +213,13 @@ private class Runner(store: Store) {
         val (client, name) = client(step) to step.lock
         val metadata = mapOf("value" to step.string("value").orEmpty())
         when (action) {
-            "rate" -> rate(step)
-            "run_once" -> if (client.runOnce(name, checkNotNull(step.period)) { valueOrFailure(step) }) "ran" else "skipped"
+            "rate", "peek", "reset" -> rate(step)
+            "run_once" -> runOnce(step)
             "last_run" -> client.lastRun(name)?.status?.name?.lowercase() ?: "none"
             "schedule" -> okOrErrorCode { schedule(step) }
-            "cached" -> client.cache<String>(name, 1.hours).getOrCompute("k") { valueOrFailure(step) } ?: "absent"
-            "write_through" -> client.cache<String>(name, 1.hours).writeThrough("k") { valueOrFailure(step) } ?: "absent"
+            "cached", "write_through" -> useCache(step) ?: "absent"
             "invalidate" -> okOrErrorCode { client.cache<String>(name, 1.hours).invalidate("k") }
-            "saga" -> saga(step)
+            "saga", "recover" -> saga(step)
             "register" -> {
                 leases[step.who] = client.service(name).register(step.who, metadata)
                 "held"
@@ -245,33 +245,75 @@ private class Runner(store: Store) {
         val algorithm = step.string("algorithm")?.let { RateAlgorithm.valueOf(it.uppercase()) }
         val limiter = client(step).rateLimiter(step.lock, checkNotNull(step.long("capacity")), checkNotNull(step.period), algorithm)
         val weight = step.long("count") ?: 1
-        val decision = if (step.has("wait")) limiter.acquire(weight, step.wait) else limiter.tryAcquire(weight)
+        val decision = when {
+            step.string("do") == "reset" -> return okOrErrorCode { limiter.reset() }
+            step.string("do") == "peek" -> limiter.peek(weight)
+            step.has("wait") -> limiter.acquire(weight, step.wait)
+            else -> limiter.tryAcquire(weight)
+        }
         return if (decision.allowed) "${decision.remaining}" else "denied"
     }
 
-    private suspend fun schedule(step: Step) = coroutineScope {
-        val done = CompletableDeferred<Unit>()
-        var calls = 0
-        val job = launch {
-            client(step).scheduled(step.lock, cron = step.string("cron"), every = step.period) {
-                if (++calls == step.int("count")) done.complete(Unit)
-                valueOrFailure(step)
-            }
+    private fun codec(step: Step) = object : Codec<String> {
+        private var allowed = if (step.string("do") == "saga" && step.string("function") == "undecodable") 1 else 0
+
+        override fun encode(value: String) = Codec.jsonString().encode(failIf("unencodable", "new", value))
+
+        override fun decode(bytes: ByteArray) = failIf("undecodable", "old", Codec.jsonString().decode(bytes))
+
+        private fun failIf(function: String, bad: String, value: String) =
+            if (step.string("function") == function && value == bad && --allowed < 0) throw StepFailure(bad) else value
+    }
+
+    private suspend fun runOnce(step: Step): String {
+        val client = client(step)
+        val ran = client.runOnce(step.lock, checkNotNull(step.period)) {
+            if (step.string("function") == "takes_own_lock") client.withLock("other") { client.withLock(step.lock) {} }
+            valueOrFailure(step)
         }
-        withTimeout(HANG_TIMEOUT) { done.await() }
-        job.cancel()
+        return if (ran) "ran" else "skipped"
+    }
+
+    private suspend fun schedule(step: Step) = withTimeout(HANG_TIMEOUT) {
+        val job = client(step).scheduled(step.lock, cron = step.string("cron"), every = step.period)
+        var calls = 0
+        job.run {
+            if (++calls == step.int("count") && step.string("function") == "cancels") {
+                job.cancel()
+                awaitCancellation()
+            } else if (calls == step.int("count")) {
+                job.stop()
+                delay(50)
+            }
+            valueOrFailure(step)
+        }
+    }
+
+    private suspend fun useCache(step: Step): String? {
+        val cache = client(step).cache(step.lock, 1.hours, codec(step))
+        return when {
+            step.string("do") == "write_through" -> cache.writeThrough("k") { valueOrFailure(step) }
+            step.string("function") == "takes_own_lock" -> cache.getOrCompute("k") { cache.getOrCompute("k") { null } }
+            else -> cache.getOrCompute("k") { valueOrFailure(step) }
+        }
     }
 
     private suspend fun saga(step: Step): String {
         val calls = mutableListOf<String>()
+        val function = step.string("function")
+        val timeout = 2.seconds.takeIf { function == "late" }
         val steps = step.strings("locks").map { name ->
-            sagaStep<String, Unit>(name, compensate = { calls += "undo $name" }, locks = { listOf(name) }) {
+            sagaStep<String, String>(name, { calls += "undo $name" }, { listOf(name) }, timeout, codec = codec(step)) {
+                if (function == "late") withContext(NonCancellable) { while (it.isHeld) delay(50) }
                 calls += name
                 if (name == step.string("note")) throw PermanentFailure("rejected")
+                if (function == "takes_own_lock") client(step).withLock(name) {}
+                "new"
             }
         }
-        val status = client(step).saga(step.lock, steps).run(step.who, "input")
-        return "${calls + status.state.name.lowercase()}"
+        val saga = client(step).saga(step.lock, steps, codec(step))
+        val statuses = if (step.string("do") == "recover") saga.recover() else listOf(saga.run(step.who, "old"))
+        return "${calls + statuses.map { it.state.name.lowercase() }}"
     }
 
     suspend fun close() {

@@ -1,0 +1,1 @@
+../../../../testkit/contenders/relay.swift
