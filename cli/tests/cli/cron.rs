@@ -51,16 +51,8 @@ fn sigterm_during_a_job_is_forwarded_and_ends_the_schedule() {
 #[test]
 fn a_job_is_terminated_at_its_maximum_run_time() {
     let fixture = Fixture::new();
-    // An old last run makes one tick due at once, and no other for up to a minute.
-    let tick = leasehold::block_on(
-        fixture
-            .client()
-            .scheduled("job", leasehold::recipes::Schedule::cron("0 0 29 2 *").unwrap())
-            .try_tick(),
-    );
-    let tick = tick.unwrap().unwrap();
-    leasehold::block_on(tick.lease().release());
-    let options = ["--every", "1m", "--missed", "latest", "--max-run-time", "2s"];
+    // The status shows the timeout until the next tick.
+    let options = ["--every", "3s", "--grace", "1s", "--max-run-time", "1s"];
     let cron = fixture.start([&["cron", "job"], &options[..], &["--", "sleep", "600"]].concat());
     await_status(&fixture, "timed_out");
     cron.send(Signal::TERM);
