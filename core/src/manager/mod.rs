@@ -12,6 +12,7 @@ mod operations_config;
 mod parse;
 mod retry_config;
 mod sharding;
+mod variables;
 
 pub use config::{Config, Permissions, StoreConfig};
 pub use health::StoreHealth;
