@@ -31,8 +31,7 @@ pub(crate) fn execute(args: &MigrateArgs, store: Option<&OsStr>) -> Result<Exit,
     if args.print {
         output::write_stdout(url.create_tables_sql().as_bytes())?;
     } else {
-        // The store creates its tables when a request finds them missing.
-        leasehold::block_on(client.ping())?;
+        leasehold::block_on(url.create_tables())?;
         output::write_stdout(format!("the tables exist in {url}\n").as_bytes())?;
     }
     Ok(Exit::Code(0))

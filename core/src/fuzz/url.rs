@@ -16,7 +16,9 @@ pub(super) fn parse(input: &str) -> bool {
     let shown = url.to_string();
     let text = match url.store() {
         // These stores reject a user without a password.
-        "etcd" | "zookeeper" => shown.replacen("://***@", "://u:p@", 1),
+        "etcd" | "zookeeper" if !shown.contains("password_file=") => {
+            shown.replacen("://***@", "://u:p@", 1)
+        }
         _ => shown.clone(),
     };
     let again = StoreUrl::parse(&text).unwrap_or_else(|error| panic!("{shown}: {error:?}"));

@@ -48,6 +48,8 @@ struct OutageReporter {
 struct State {
     /// Whether any request has ever succeeded.
     reached: bool,
+    /// How long the URL allows the first connection to take, or zero.
+    connect_timeout: Duration,
     /// Present if requests were sent after the last response.
     unanswered: Option<Unanswered>,
 }
@@ -63,6 +65,12 @@ impl Availability {
     #[must_use]
     pub fn new(env: Env) -> Self {
         Self { env, state: Mutex::default(), outages: Mutex::default() }
+    }
+
+    /// Lets a store that has never replied stay silent for `timeout`, as a suspended database does.
+    #[cfg(feature = "sql")]
+    pub(crate) fn set_connect_timeout(&self, timeout: Duration) {
+        self.state().connect_timeout = timeout;
     }
 
     /// Calls `listener` with false when an outage begins, and with true when it ends. It must not block.
@@ -107,6 +115,9 @@ impl Availability {
     ) -> Result<T> {
         let mut request = pin!(self.observe(request));
         let mut since = self.env.now();
+        if deadline == BootTime::NEVER && !self.was_reached() {
+            since = since + self.state().connect_timeout;
+        }
         loop {
             let limit = deadline.min(since + timeout);
             if let Some(response) = timeout_at(&self.env, limit, request.as_mut()).await {
@@ -221,8 +232,7 @@ pub(crate) struct Retry {
     deadline: Option<BootTime>,
     /// Whether the call waits for the store until `deadline`.
     waits: bool,
-    /// When an unbounded wait ends, unless a request of the client has ever succeeded.
-    first_failover_ends: BootTime,
+    started: BootTime,
     /// When the first request was sent, until the first retry.
     first_sent: Option<BootTime>,
     backoff: Backoff,
@@ -233,7 +243,7 @@ impl Retry {
         Self {
             deadline,
             waits: deadline.is_some(),
-            first_failover_ends: env.now() + MAX_FIRST_FAILOVER,
+            started: env.now(),
             first_sent: Some(env.now()),
             backoff: Backoff::new(policy.initial_delay, policy.max_delay),
         }
@@ -254,16 +264,22 @@ impl Retry {
         let (env, first_sent) = (&availability.env, self.first_sent.take());
         let stale = first_sent.is_some_and(|sent| env.now().since(sent) < STALE_CONNECTION_WINDOW);
         let deadline = self.deadline.unwrap_or(BootTime::NEVER);
-        let is_patient = deadline != BootTime::NEVER || env.now() < self.first_failover_ends;
+        let elapsed = env.now().since(self.started);
+        let is_patient = deadline != BootTime::NEVER || elapsed < MAX_FIRST_FAILOVER;
+        // A refused connection has a cause, and silence has none.
+        let may_be_waking =
+            elapsed < availability.state().connect_timeout && error.causes().is_empty();
         let waits = self.waits
-            && (availability.was_reached() || (availability.has_replied() && is_patient));
+            && (availability.was_reached()
+                || (availability.has_replied() && is_patient)
+                || may_be_waking);
         let may_retry = (waits || stale) && env.now() < deadline;
         if error.kind() != ErrorKind::StoreUnavailable || !may_retry {
             return Err(error);
         }
         if first_sent.is_some() && waits && !availability.was_reached() {
             // The URL may be wrong, and this call will not say so for a while.
-            tracing::warn!(%name, %error, "the store is unavailable; waiting for a failover");
+            tracing::warn!(%name, %error, "the store is unavailable; waiting for it to start or fail over");
         }
         tracing::debug!(%name, %error, "the store is unavailable; retrying");
         let latest =

@@ -65,7 +65,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// Returns the current content of a password file, without its line ending.
-#[cfg(any(feature = "redis", feature = "sql"))]
+#[cfg(feature = "net")]
 pub(super) fn read_password_file(path: &str) -> Result<String> {
     let text = std::fs::read_to_string(path).map_err(|cause| {
         crate::Error::invalid_input(format!("cannot read the password file {path:?}"))

@@ -7,6 +7,7 @@ mod availability;
 mod capabilities;
 mod client_record;
 mod credentials;
+mod database_scheme;
 mod deadline;
 mod diagnosis;
 #[cfg(feature = "etcd")]
@@ -14,6 +15,8 @@ mod etcd;
 mod info;
 mod kv;
 mod listing;
+#[cfg(any(feature = "etcd", feature = "zookeeper"))]
+mod login;
 pub(crate) mod memory;
 mod net;
 mod open;
@@ -32,6 +35,8 @@ mod session;
 pub(crate) mod sql;
 #[cfg(feature = "sqlite")]
 pub(crate) mod sqlite;
+#[cfg(any(feature = "sql", feature = "zookeeper"))]
+mod sweep;
 mod types;
 #[cfg_attr(
     not(all(feature = "etcd", feature = "redis", feature = "zookeeper")),

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::Store;
+use super::database_scheme::{DatabaseScheme, store_named};
 use super::open::{OpenContext, ParsedUrl};
 use super::url::{is_scheme, redacted};
 use crate::name::quote_truncated;
@@ -40,8 +41,9 @@ const SCHEMES: &[Scheme] = &[
     scheme!(&["redlock"], super::redlock::RedlockUrl::parse, feature = "redis"),
     scheme!(&["etcd"], super::etcd::EtcdUrl::parse, feature = "etcd"),
     scheme!(&["zookeeper"], super::zookeeper::ZooKeeperUrl::parse, feature = "zookeeper"),
-    scheme!(&["postgres", "postgresql"], super::sql::SqlUrl::parse, feature = "postgres"),
-    scheme!(&["mysql", "mariadb"], super::sql::SqlUrl::parse, feature = "mysql"),
+    // `database_scheme.rs` has the databases' other schemes.
+    scheme!(&["postgres"], super::sql::SqlUrl::parse, feature = "postgres"),
+    scheme!(&["mysql"], super::sql::SqlUrl::parse, feature = "mysql"),
 ];
 
 /// A valid store URL. Its `Display` and `Debug` output hides credentials, so it is safe to log.
@@ -68,6 +70,7 @@ impl StoreUrl {
     /// the invalid part.
     pub fn parse(text: &str) -> Result<Self> {
         let name = text.split_once(':').map_or("", |(name, _)| name);
+        let name = DatabaseScheme::parse(text).map_or(name, |scheme| scheme.store);
         let scheme = find_scheme(name).ok_or_else(|| unknown_scheme(text))?;
         Ok(Self { store: scheme.names[0], parsed: (scheme.parse)(text)? })
     }
@@ -87,7 +90,8 @@ impl StoreUrl {
 
     /// Returns whether `scheme` names a store, ignoring a suffix such as `+sentinel` or `+psycopg`.
     pub(crate) fn is_store_scheme(scheme: &str) -> bool {
-        find_scheme(scheme.split_once('+').map_or(scheme, |(name, _)| name)).is_some()
+        let name = scheme.split_once('+').map_or(scheme, |(name, _)| name);
+        find_scheme(name).is_some() || store_named(name).is_some()
     }
 
     pub(crate) fn accepts_credentials_provider(&self) -> bool {
@@ -126,6 +130,9 @@ fn unknown_scheme(text: &str) -> Error {
             let stores = stores.join(", ");
             format!("unknown scheme {scheme} in the store URL {url}: expected one of {stores}")
         }
+        _ if text.starts_with("jdbc:") => "the store URL is not a supported JDBC URL: expected \
+            jdbc:postgresql://, jdbc:mysql:// or jdbc:mariadb://"
+            .to_owned(),
         _ => format!("{url} is not a store URL: it has no scheme; {EXAMPLES}"),
     })
 }
@@ -287,6 +294,9 @@ mod tests {
                 format!("zookeeper://canary:{password}@host,other/locks"),
                 format!("postgres://canary:{password}@host/db"),
                 format!("mysql://canary@host/db?password={password}"),
+                format!("jdbc:postgresql://canary:{password}@host/db"),
+                format!("jdbc:mysql://host/db?user=canary&password={password}"),
+                format!("jdbc:oracle:thin:canary/{password}@host"),
                 format!("canary:{password}@host"),
                 format!("host:6379,password={password}"),
             ] {

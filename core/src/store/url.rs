@@ -72,19 +72,13 @@ pub(super) fn credentials(url: &Url, store: &str) -> Result<(Option<String>, Opt
     Ok((user, url.password().map(|text| decode("password", text)).transpose()?))
 }
 
-/// Returns the user and password of a store that takes both or neither.
-pub(super) fn login(url: &Url, store: &str) -> Result<Option<(String, String)>> {
-    let (user, password) = credentials(url, store)?;
-    both_or_neither(user, password, store, "a user and a password")
-}
-
 /// Pairs two settings that are useless alone. `names` completes the sentence "needs both …".
-pub(super) fn both_or_neither(
-    first: Option<String>,
-    second: Option<String>,
+pub(super) fn both_or_neither<A, B>(
+    first: Option<A>,
+    second: Option<B>,
     store: &str,
     names: &str,
-) -> Result<Option<(String, String)>> {
+) -> Result<Option<(A, B)>> {
     if first.is_some() != second.is_some() {
         return Err(invalid(store, &format!("needs both {names}, or neither")));
     }

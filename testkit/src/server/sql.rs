@@ -233,6 +233,7 @@ impl SqlServer {
                 command.stdin(self.write_file("bootstrap.sql", "CREATE DATABASE leasehold\n"));
                 run_to_completion(command);
                 let access = "host all,replication leasehold 127.0.0.1/32 trust\n\
+                              local all leasehold trust\n\
                               host all all 127.0.0.1/32 scram-sha-256\n";
                 self.write_file("data/pg_hba.conf", access);
             }

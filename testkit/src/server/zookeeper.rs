@@ -34,6 +34,8 @@ pub enum ZooKeeperSetup {
     Replicated,
     /// One server, with a second port that requires TLS and a client certificate.
     MutualTls,
+    /// One server, with a `tickTime` that is too long and a `maxSessionTimeout` that is too short.
+    SlowTicks,
 }
 
 /// ZooKeeper servers on loopback ports. They do not sync to disk, and are killed when dropped.
@@ -86,6 +88,9 @@ impl ZooKeeperEnsemble {
             for id in 1..=self.servers.len() {
                 config += &format!("server.{id}=127.0.0.1:{}:{}\n", free_port(), free_port());
             }
+        }
+        if setup == ZooKeeperSetup::SlowTicks {
+            config += "tickTime=3000\nmaxSessionTimeout=20000\n";
         }
         if setup == ZooKeeperSetup::MutualTls {
             certificates::write(dir, &["127.0.0.1".to_owned()]);

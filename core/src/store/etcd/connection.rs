@@ -15,10 +15,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
 use super::EtcdUrl;
-use super::error::{convert, root_cause};
+use super::error::{convert, convert_login, root_cause};
 use crate::runtime::timeout_at;
 use crate::store::TlsOptions;
 use crate::store::availability::record_if_reply;
+use crate::store::net::tls::handshake_advice;
 use crate::store::session::{Task, spawn_shared};
 use crate::sys::{Env, lock};
 use crate::{Error, ErrorKind, Result};
@@ -231,16 +232,20 @@ async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connect
     let target = target(&url, &endpoint)?;
     // Without a leader, a member would keep watches open and deliver nothing.
     let mut options = ConnectOptions::new().with_require_leader(true).with_auto_token_refresh(true);
-    if let Some((user, password)) = &url.credentials {
-        options = options.with_user(user, password);
+    if let Some(login) = &url.credentials {
+        options = options.with_user(&login.user, login.password()?);
     }
     let open = async {
         let channel = target.connect().await.map_err(|error| {
-            let message = format!("cannot connect to etcd at {endpoint}{}", tls_hint(&url));
+            let hint = match handshake_advice(&error) {
+                Some(advice) => format!(": {advice}"),
+                None => tls_hint(&url).to_owned(),
+            };
+            let message = format!("cannot connect to etcd at {endpoint}{hint}");
             Error::new(ErrorKind::StoreUnavailable, message).with_source(root_cause(&error))
         })?;
         let login = Client::from_channel(Channel::Tonic(channel), Some(options));
-        login.await.map_err(|error| convert(&endpoint, tls_hint(&url), &error))
+        login.await.map_err(|error| convert_login(&endpoint, tls_hint(&url), &error))
     };
     let client = timeout_at(&env, env.now() + CONNECT_TIMEOUT, open).await.ok_or_else(|| {
         Error::new(

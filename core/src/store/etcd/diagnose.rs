@@ -2,16 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use etcd_client::{Compare, CompareOp, StatusResponse, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, StatusResponse, Txn, TxnOp};
 use futures_util::future::join_all;
 
 use super::connection::Pool;
+use super::keys::revision;
 use super::{EtcdStore, EtcdUrl};
 use crate::store::diagnosis::parse_version;
 use crate::store::{Finding, Severity, Store};
 use crate::{ErrorKind, Result};
 
 const SKIPPED_FIX: &str = "repeat the checks as a user with the role root";
+
+/// A cluster with fewer revisions may simply be new.
+const MIN_REVISION_TO_COMPACT: i64 = 1000;
 
 /// Bugs that affect locks, each with the first patch releases of 3.4, 3.5 and 3.6 that are free of
 /// it, according to etcd's changelogs.
@@ -26,8 +30,9 @@ impl EtcdStore {
         self.ping().await?;
         self.check_endpoints(findings).await;
         findings.extend(self.check_member_count().await);
-        // etcd checks the permissions for both branches, and this condition is never true.
         let key = self.keys.tombstone(self.env.attempt_id());
+        findings.extend(self.check_compaction(&key).await);
+        // etcd checks the permissions for both branches, and this condition is never true.
         let never = Compare::version(key.as_str(), CompareOp::Less, 0);
         let write = Txn::new().when([never]).and_then([TxnOp::put(key, "", None)]);
         self.requests.txn(&write).await.map(drop)
@@ -72,6 +77,20 @@ impl EtcdStore {
         let url = EtcdUrl { endpoints: vec![endpoint.to_owned()], ..self.requests.url.clone() };
         let pool = Pool::for_requests(&url, &self.env);
         pool.call(|mut client| async move { client.status().await }).await
+    }
+
+    /// The first revision can be read only until the first compaction.
+    async fn check_compaction(&self, key: &str) -> Option<Finding> {
+        let read = TxnOp::get(key, Some(GetOptions::new().with_revision(1)));
+        let revisions = revision(&self.requests.txn(&Txn::new().and_then([read])).await.ok()?);
+        (revisions >= MIN_REVISION_TO_COMPACT).then(|| {
+            let message = format!(
+                "none of the cluster's {revisions} revisions has been compacted; each acquire and \
+                 release adds one, until the quota is reached and all writes fail"
+            );
+            let fix = "start the members with --auto-compaction-retention=1h, unless they have it";
+            Finding::new(Severity::Warning, "NO_COMPACTION", message, fix)
+        })
     }
 
     async fn check_member_count(&self) -> Option<Finding> {

@@ -6,8 +6,19 @@ use tonic::{Code, Status};
 
 use crate::{Error, ErrorKind};
 
-/// etcd reports this with the code of a malformed request, but a new login resolves it.
-const STALE_TOKEN: &str = "etcdserver: revision of auth store is old";
+/// A token could not be refreshed, or a login was rejected.
+const WRONG_PASSWORD: &str = "authentication failed";
+/// Errors that a new login or another member resolves, although their codes say otherwise (etcd's
+/// `api/v3rpc/rpctypes/error.go`).
+const RETRYABLE: [&str; 7] = [
+    WRONG_PASSWORD,
+    "revision of auth store is old",
+    "invalid auth token",
+    "too many requests",
+    "not leader",
+    "not capable",
+    "not supported for learner",
+];
 
 /// Turns the error for an etcd lease that has ended into `None`.
 pub(super) fn if_lease_exists<T>(
@@ -35,9 +46,21 @@ pub(super) fn convert(endpoint: &str, hint: &str, error: &etcd_client::Error) ->
     Error::new(ErrorKind::StoreUnavailable, message).with_source(cause)
 }
 
+/// Like [`convert`], for a new connection, which has used the current password.
+pub(super) fn convert_login(endpoint: &str, hint: &str, error: &etcd_client::Error) -> Error {
+    match convert(endpoint, hint, error) {
+        error if error.message().contains(WRONG_PASSWORD) => {
+            Error::new(ErrorKind::StoreFailed, error.message())
+        }
+        error => error,
+    }
+}
+
 fn status_error(endpoint: &str, status: &Status) -> Error {
     let kind = match status.code() {
-        _ if status.message() == STALE_TOKEN => ErrorKind::StoreUnavailable,
+        _ if RETRYABLE.iter().any(|text| status.message().contains(text)) => {
+            ErrorKind::StoreUnavailable
+        }
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => ErrorKind::StoreUnavailable,
         // The outcome of such a request is unknown.
         Code::Unknown | Code::Internal | Code::Aborted => ErrorKind::StoreUnavailable,

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::EtcdStore;
 use crate::Result;
+use crate::store::login::Login;
 use crate::store::url::{
-    both_or_neither, endpoint, flag, hidden_credentials, invalid, login, parameters, split_hosts,
+    both_or_neither, endpoint, flag, hidden_credentials, invalid, parameters, split_hosts,
     write_query,
 };
 use crate::store::{OpenContext, ParsedUrl, Store, TlsOptions};
@@ -21,7 +22,7 @@ pub(in crate::store) struct EtcdUrl {
     /// The members, each as `host:port`.
     pub(super) endpoints: Vec<String>,
     /// The user and the password.
-    pub(super) credentials: Option<(String, String)>,
+    pub(super) credentials: Option<Login>,
     /// The start of every key: `?prefix=`.
     pub(super) prefix: String,
     /// Present with `?tls=yes`, or if a certificate is given.
@@ -35,9 +36,9 @@ impl EtcdUrl {
         if !matches!(url.path(), "" | "/") || url.fragment().is_some() {
             return Err(invalid(STORE, "has a path or fragment; for a key prefix, write ?prefix="));
         }
-        let credentials = login(url, STORE)?;
-        let [prefix, tls, ca, cert, key] =
-            parameters(url, STORE, ["prefix", "tls", "ca", "cert", "key"])?;
+        let [prefix, tls, ca, cert, key, password_file] =
+            parameters(url, STORE, ["prefix", "tls", "ca", "cert", "key", "password_file"])?;
+        let credentials = Login::parse(url, STORE, password_file)?;
         let identity = both_or_neither(cert, key, STORE, "cert and key")?;
         let has_files = ca.is_some() || identity.is_some();
         let uses_tls = flag(STORE, "tls", tls.as_deref())?.unwrap_or(has_files);
@@ -66,7 +67,11 @@ impl fmt::Display for EtcdUrl {
         let user = hidden_credentials(self.credentials.is_some());
         write!(f, "etcd://{user}{}", self.endpoints.join(","))?;
         let prefix = Some(self.prefix.as_str()).filter(|prefix| !prefix.is_empty());
-        let own = [("prefix", prefix), ("tls", self.tls.as_ref().map(|_| "yes"))];
+        let own = [
+            ("prefix", prefix),
+            ("password_file", self.credentials.as_ref().and_then(Login::password_file)),
+            ("tls", self.tls.as_ref().map(|_| "yes")),
+        ];
         write_query(f, own.into_iter().chain(self.tls.iter().flat_map(TlsOptions::files)))
     }
 }
@@ -79,7 +84,8 @@ mod tests {
     fn every_part_is_parsed() {
         let text = "etcd://us%40er:p,w@a,b:1,[::1]:2/?prefix=app/&cert=c&key=k";
         let url = super::EtcdUrl::parse(text).unwrap();
-        assert_eq!(url.credentials, Some(("us@er".to_owned(), "p,w".to_owned())));
+        let login = url.credentials.as_ref().unwrap();
+        assert_eq!((&*login.user, &*login.password().unwrap()), ("us@er", "p,w"));
         let shown = "etcd://***@a:2379,b:1,[::1]:2?prefix=app%2F&tls=yes&cert=c&key=k";
         assert_eq!(url.to_string(), shown);
         assert_eq!(StoreUrl::parse("etcd://a?tls=no").unwrap().to_string(), "etcd://a:2379");
@@ -93,6 +99,8 @@ mod tests {
             ("etcd://a,b:port", "not a URL"),
             ("etcd://a/locks", "?prefix="),
             ("etcd://user@a", "both a user and a password"),
+            ("etcd://a?password_file=f", "both a user and a password"),
+            ("etcd://u:p@a?password_file=f", "both a password and a password_file"),
             ("etcd://a?cert=c", "both cert and key"),
             ("etcd://a?tls=on", "yes or no"),
             ("etcd://a?tls=no&ca=c", "tls=no"),

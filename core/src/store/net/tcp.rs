@@ -34,7 +34,6 @@ pub(crate) async fn connect(host: &str, port: u16, preferred: &AtomicUsize) -> i
 }
 
 /// Connects to the Unix socket at `path`.
-#[cfg(feature = "redis")]
 pub(crate) async fn connect_unix(path: &str) -> io::Result<Socket<tokio::net::UnixStream>> {
     let stream = tokio::net::UnixStream::connect(path).await?;
     Ok(Socket { _close_on_fork: CloseOnForkGuard::new(stream.as_fd()), stream })

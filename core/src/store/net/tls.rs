@@ -42,24 +42,61 @@ pub(crate) fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
     let pem = std::fs::read(key).map_err(|cause| unusable().with_source(cause))?;
     let private_key = PrivateKeyDer::from_pem_slice(&pem)
         .map_err(|_| unusable().with_source("expected an unencrypted key in PEM format"))?;
-    builder.with_client_auth_cert(chain, private_key).map_err(|cause| unusable().with_source(cause))
+    builder.with_client_auth_cert(chain, private_key).map_err(|cause| match cause {
+        rustls::Error::InvalidCertificate(_) => unusable_file("client certificate", certificate)
+            .with_source(format!("reissue it as X.509 version 3 ({cause})")),
+        cause => unusable().with_source(cause),
+    })
 }
 
-/// Returns whether `error` or one of its causes is a rejected certificate, which a retry cannot fix.
-pub(crate) fn is_certificate_error(error: &(dyn StdError + 'static)) -> bool {
+/// Returns what to do, if `error` or one of its causes is a failed handshake that a retry cannot fix.
+pub(crate) fn handshake_advice(error: &(dyn StdError + 'static)) -> Option<&'static str> {
     if let Some(error) = error.downcast_ref::<rustls::Error>() {
-        use rustls::AlertDescription::{BadCertificate, CertificateRequired, UnknownCA};
-        return matches!(
-            error,
-            rustls::Error::InvalidCertificate(_)
-                | rustls::Error::AlertReceived(BadCertificate | CertificateRequired | UnknownCA)
-        );
+        return advice(error);
     }
     // The `source` of an `io::Error` skips the error that it wraps.
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        Some(inner) => is_certificate_error(inner),
-        None => error.source().is_some_and(is_certificate_error),
+        Some(inner) => handshake_advice(inner),
+        None => handshake_advice(error.source()?),
     }
+}
+
+fn advice(error: &rustls::Error) -> Option<&'static str> {
+    use rustls::AlertDescription::{
+        BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown,
+        HandshakeFailure, ProtocolVersion, UnknownCA,
+    };
+    use rustls::CertificateError as Invalid;
+    use rustls::Error::{AlertReceived, InvalidCertificate, PeerIncompatible};
+    Some(match error {
+        InvalidCertificate(Invalid::UnknownIssuer | Invalid::BadSignature) => {
+            "the server's certificate is not signed by a trusted CA; check the certificates, and name \
+             the CA's file in the URL"
+        }
+        InvalidCertificate(Invalid::NotValidForName | Invalid::NotValidForNameContext { .. }) => {
+            "the server's certificate is for another host; connect by a name in its subjectAltName"
+        }
+        InvalidCertificate(
+            Invalid::Expired
+            | Invalid::ExpiredContext { .. }
+            | Invalid::NotValidYet
+            | Invalid::NotValidYetContext { .. },
+        ) => "the server's certificate is not valid at this time; renew it, or correct the clock",
+        InvalidCertificate(_) => {
+            "the server's certificate cannot be used, even without verification if it is X.509 \
+             version 1; reissue it as version 3, with a subjectAltName and not as a CA (`openssl x509 \
+             -req -extfile`), or turn TLS off in the URL"
+        }
+        AlertReceived(
+            BadCertificate | CertificateExpired | CertificateRequired | CertificateUnknown
+            | UnknownCA,
+        ) => "the server requires a valid client certificate; name it and its key in the URL",
+        AlertReceived(HandshakeFailure | ProtocolVersion) | PeerIncompatible(_) => {
+            "the server must offer TLS 1.3, or TLS 1.2 with ECDHE and an AEAD cipher; it may also \
+             require a client certificate"
+        }
+        _ => return None,
+    })
 }
 
 type Certificates = Vec<CertificateDer<'static>>;
@@ -144,5 +181,30 @@ impl ServerCertVerifier for Verifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// From `openssl x509 -req` without extensions, as in PostgreSQL's manual.
+    const VERSION_1: &str = "\
+-----BEGIN CERTIFICATE-----
+MIIBFjCBvQIUBzrqzE4k+L/0hdRlXeYXhxCgFQ4wCgYIKoZIzj0EAwIwDTELMAkG
+A1UEAwwCZGIwIBcNMjYxMjI5MTgxNDEyWhgPMjEyNjEyMDUxODE0MTJaMA0xCzAJ
+BgNVBAMMAmRiMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEYAAPhuVl9KTdx7z0
+YqcSBBQtz+J6VhfJhaNvu5Pau2NLYbnc2qI5NCSd7EVo+HXgMZxMpynCxj+r2Dc0
+ix/ySDAKBggqhkjOPQQDAgNIADBFAiAfMb8ZJZ4n0r7mjswP8ePIu1+PXtKhB8ST
+RJ7t3sFVewIhAPvZbTzTF7fEOm1bgpLI3ZTE96kWSVZj1XtWJ92l1QIs
+-----END CERTIFICATE-----
+";
+
+    #[test]
+    fn a_version_1_certificate_is_explained() {
+        let certificate = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
+        let error = io::Error::other(ParsedCertificate::try_from(&certificate).err().unwrap());
+        assert!(handshake_advice(&error).unwrap().contains("reissue it as version 3"));
+        assert_eq!(handshake_advice(&io::Error::from(io::ErrorKind::ConnectionReset)), None);
     }
 }

@@ -43,6 +43,10 @@ const SCRIPT_COMMANDS: [(&str, &[&str]); 20] = [
     ("ZREMRANGEBYSCORE", &["0", "0"]),
 ];
 
+/// Those of them that Redlock's scripts call.
+#[cfg(feature = "redis")]
+const REDLOCK_COMMANDS: &str = "GET SET DEL PTTL PEXPIRE HMGET HSET ZADD ZSCORE ZREMRANGEBYSCORE";
+
 /// Checks the version, eviction policy, persistence, replication and clock of the server behind
 /// `transport`. It fails only if the server cannot be reached.
 pub(in crate::store) async fn check_server(
@@ -168,12 +172,30 @@ pub(in crate::store) fn unused_name(env: &Env) -> Result<Name> {
     Name::new(format!("doctor-{}", env.attempt_id().to_hex()))
 }
 
-/// Checks that the user may run the scripts and all their commands, on the `keys` of an unused lock
-/// and on the notification `channel`, which is empty if there is none.
-pub(super) async fn check_scripts(
+/// A store's scripts.
+#[derive(Clone, Copy)]
+pub(in crate::store) enum ScriptSet<'a> {
+    /// With the notification channel, which is empty if there is none.
+    Queue(&'a str),
+    #[cfg(feature = "redis")]
+    Redlock,
+}
+
+impl ScriptSet<'_> {
+    fn calls(self, command: &str) -> bool {
+        match self {
+            Self::Queue(_) => true,
+            #[cfg(feature = "redis")]
+            Self::Redlock => REDLOCK_COMMANDS.split(' ').any(|name| name == command),
+        }
+    }
+}
+
+/// Checks that the user may run the `scripts` and all their commands, on the `keys` of an unused lock.
+pub(in crate::store) async fn check_scripts(
     transport: &dyn Transport,
     keys: &[String],
-    channel: &str,
+    scripts: ScriptSet<'_>,
     findings: &mut Vec<Finding>,
 ) -> Result<()> {
     let call = |name: &'static str, args: &[&str]| {
@@ -190,8 +212,14 @@ pub(super) async fn check_scripts(
     }
     let mut commands = vec![("EVALSHA", evalsha), call("TIME", &[]), call("PING", &[])];
     commands.push(call("SCAN", &["0", "COUNT", "1"]));
-    commands.extend((!channel.is_empty()).then(|| call("PUBLISH", &[channel, ""])));
-    commands.extend(SCRIPT_COMMANDS.map(|(name, args)| call(name, &[&[&*keys[0]], args].concat())));
+    commands.extend(match scripts {
+        ScriptSet::Queue("") => None,
+        ScriptSet::Queue(channel) => Some(call("PUBLISH", &[channel, ""])),
+        #[cfg(feature = "redis")]
+        ScriptSet::Redlock => Some(call("INFO", &["server"])),
+    });
+    let on_keys = SCRIPT_COMMANDS.into_iter().filter(|(name, _)| scripts.calls(name));
+    commands.extend(on_keys.map(|(name, args)| call(name, &[&[&*keys[0]], args].concat())));
     check_commands(transport, commands, findings).await.map(drop)
 }
 
@@ -214,7 +242,7 @@ pub(super) async fn check_commands(
     }
     if !denied.is_empty() {
         let message = format!("the user may not run {}", denied.join(", "));
-        let fix = "give the user the ACL in docs/redis.md, for all keys with the URL's prefix";
+        let fix = "give the user the ACL in docs/redis.md or docs/redlock.md, for all keys with the URL's prefix";
         findings.push(Finding::new(Severity::Error, "MISSING_PERMISSION", message, fix));
     }
     Ok(denied.is_empty())

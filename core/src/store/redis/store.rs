@@ -416,7 +416,8 @@ impl QueueBackend for RedisStore {
             diagnose::check_server(&*self.transport, &self.env, findings).await?;
             let name = diagnose::unused_name(&self.env)?;
             let keys: Vec<_> = self.keys.script_keys(&name).map(|key| key.to_string()).collect();
-            diagnose::check_scripts(&*self.transport, &keys, &self.channel, findings).await
+            let scripts = diagnose::ScriptSet::Queue(&self.channel);
+            diagnose::check_scripts(&*self.transport, &keys, scripts, findings).await
         })
     }
 

@@ -46,11 +46,14 @@ impl Connector for TcpConnector {
             })?;
             let stream = TlsConnector::from(Arc::new(config)).connect(host, socket).await;
             let stream = stream.map_err(|cause| {
-                let kind = match tls::is_certificate_error(&cause) {
-                    true => ErrorKind::StoreFailed,
-                    false => ErrorKind::StoreUnavailable,
+                let message = format!("the TLS handshake with {url} failed");
+                let error = match tls::handshake_advice(&cause) {
+                    Some(advice) => {
+                        Error::new(ErrorKind::StoreFailed, format!("{message}: {advice}"))
+                    }
+                    None => Error::new(ErrorKind::StoreUnavailable, message),
                 };
-                Error::new(kind, format!("the TLS handshake with {url} failed")).with_source(cause)
+                error.with_source(cause)
             })?;
             Ok(Box::new(stream) as _)
         })

@@ -1,17 +1,23 @@
-//! Checks each node's configuration.
+//! Checks each node's configuration, and the user's permissions on it.
 
 use super::RedlockStore;
 use crate::Result;
-use crate::store::redis::diagnose::{check_server, unused_name};
+use crate::store::redis::diagnose::{ScriptSet, check_scripts, check_server, unused_name};
 use crate::store::{Finding, Severity};
 
 impl RedlockStore {
     pub(super) async fn check_nodes(&self, findings: &mut Vec<Finding>) -> Result<()> {
+        let name = unused_name(&self.env)?;
+        let keys = self.keys.redlock_keys(&name).map(|key| key.to_string());
         for index in 0..self.nodes.count() {
             let mut found = Vec::new();
-            let check = check_server(self.nodes.transport(index), &self.env, &mut found);
+            let transport = self.nodes.transport(index);
+            let check = async {
+                check_server(transport, &self.env, &mut found).await?;
+                check_scripts(transport, &keys, ScriptSet::Redlock, &mut found).await
+            };
             if let Err(error) = self.nodes.with_timeout(index, check).await {
-                let fix = "check its address, and that it is running and reachable";
+                let fix = "check its address and login, and that it is running and accepts writes";
                 found.push(Finding::new(
                     Severity::Warning,
                     "MEMBER_UNAVAILABLE",
@@ -27,6 +33,6 @@ impl RedlockStore {
             findings.append(&mut found);
         }
         // Fails unless a majority of distinct nodes runs scripts and is out of quarantine.
-        self.lock_info(&unused_name(&self.env)?).await.map(drop)
+        self.lock_info(&name).await.map(drop)
     }
 }

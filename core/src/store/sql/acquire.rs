@@ -8,11 +8,12 @@ use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
 use std::time::Duration;
 
-use super::database::{Database, Plan, Queues, TIME_ZERO};
+use super::database::{Database, Plan, Queues};
 use super::driver::Row;
 use super::lock_row::{LockRow, LockRows};
 use super::merge::NewLease;
 use super::pool::Urgency;
+use super::statements::TIME_ZERO;
 use super::statements::{Table, number, parse_name, unexpected_row};
 use crate::store::queue::rules::{self, Transaction, WaiterRecord};
 use crate::store::queue::{AcquireResponse, Heartbeat, HeartbeatResponse};

@@ -17,14 +17,14 @@ use super::driver::{Connection, Driver, OnNotification};
 use super::statements::Statements;
 use super::{SqlDialect, SqlUrl};
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::timeout_at;
+use crate::runtime::{run_unless, timeout_at};
 use crate::store::CredentialsProvider;
 use crate::store::availability::record_if_reply;
 use crate::store::provider_cache::ProviderCache;
 use crate::sys::{BoxFuture, Env};
 use crate::{Error, ErrorKind, Result};
 
-/// The time for connecting, divided among the URL's hosts.
+/// The default time for connecting, divided among the URL's hosts.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const MIN_HOST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the other hosts are probed after a request has stalled.
@@ -72,7 +72,7 @@ impl Connector {
             #[cfg(feature = "postgres")]
             SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
             #[cfg(feature = "mysql")]
-            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver),
+            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver { env: env.clone() }),
             #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
             _ => unreachable!("the URL of a database without a driver is not parsed"),
         };
@@ -83,7 +83,7 @@ impl Connector {
             env: env.clone(),
             primary: watch::Sender::new(0),
             searching: AtomicBool::new(false),
-            stalled: Semaphore::new(url.max_connections),
+            stalled: Semaphore::new(url.connections.stalled),
             closed: CancellationToken::new(),
         })
     }
@@ -95,6 +95,16 @@ impl Connector {
     /// Waits until `host` is no longer the primary.
     pub(super) async fn replaced(&self, host: usize) {
         let _ = self.primary.subscribe().wait_for(|primary| *primary != host).await;
+    }
+
+    /// Waits until the primary is neither `first` nor `host`.
+    async fn replaced_by_other(&self, first: usize, host: usize) {
+        let _ = self.primary.subscribe().wait_for(|primary| ![first, host].contains(primary)).await;
+    }
+
+    /// Moves on from a host that has rejected a write although it claimed to accept them.
+    pub(super) fn skip(&self, host: usize) {
+        self.replace_primary(host, (host + 1) % self.sql.url.hosts.len());
     }
 
     pub(super) fn spawn(&self, role: Role, task: BoxFuture<'static, ()>) {
@@ -112,12 +122,22 @@ impl Connector {
     ) -> Result<HostConnection> {
         let url = self.url_with_credentials(role).await?;
         let first = self.primary();
-        let timeout = (CONNECT_TIMEOUT / url.hosts.len() as u32).max(MIN_HOST_TIMEOUT);
+        let share = (CONNECT_TIMEOUT / url.hosts.len() as u32).max(MIN_HOST_TIMEOUT);
+        let mut timeout = url.connect_timeout.unwrap_or(share);
+        if role == Role::Renewals {
+            // Connects that hang would fill the pool, and could cost a lease after the outage.
+            timeout = timeout.min(share);
+        }
         let mut error =
             Error::new(ErrorKind::StoreUnavailable, format!("timed out connecting to {url}"));
         for host in (0..url.hosts.len()).map(|offset| (first + offset) % url.hosts.len()) {
             let connect = self.connect_to(Arc::clone(&url), host, on_notification.clone());
-            match timeout_at(&self.env, self.env.now() + timeout, connect).await {
+            // A long `connect_timeout` must not keep a request from a primary that has been found.
+            let connect = run_unless(self.replaced_by_other(first, host), connect);
+            match timeout_at(&self.env, self.env.now() + timeout, connect)
+                .await
+                .and_then(Result::ok)
+            {
                 Some(Ok(connection)) => {
                     self.replace_primary(first, host);
                     return Ok(HostConnection { connection, host });
@@ -212,7 +232,8 @@ impl Connector {
         record_if_reply(&self.env, &connection);
         let mut connection = connection?;
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
-        if connection.run(self.sql.if_writable()).await.map_err(|failed| failed.error)?.is_empty() {
+        let read_only = connection.run(self.sql.if_read_only()).await;
+        if !read_only.map_err(|failed| failed.error)?.is_empty() {
             let message = format!("{} is read-only: connect to the primary", self.sql.url);
             return Err(Error::new(ErrorKind::StoreUnavailable, message));
         }

@@ -9,17 +9,16 @@ use super::lock_row::LockRows;
 use super::merge::Merged;
 use super::notify::{Notifier, grant_message};
 use super::pool::{Pool, Response, Urgency};
-use super::statements::Table;
+use super::statements::{TIME_ZERO, Table};
 use crate::store::LockInfo;
 use crate::store::queue::rules::HandOff;
-use crate::sys::{AttemptId, BootTime, Timestamp};
+use crate::sys::{AttemptId, Timestamp};
 use crate::{Error, ErrorKind, Name, Result};
 
 /// How many waiters a transaction loads from the head of a queue at first.
 const HEAD_LEN: usize = 8;
 /// If it uses them all up, it is repeated with this many times more.
 const HEAD_GROWTH: usize = 64;
-pub(super) const TIME_ZERO: Timestamp = Timestamp { now: BootTime::from_nanos(0), wall_us: 0 };
 
 /// What the requests of one client share. Cheap to clone.
 #[derive(Clone)]
@@ -165,7 +164,7 @@ impl Database {
 
     /// Runs statements that read locks and their waiters, without locking them.
     pub(super) async fn read(&self, sql: String) -> Result<(LockRows, Timestamp)> {
-        LockRows::parse(self.requests.query(sql).await?.value)
+        LockRows::parse(self.requests.read(Urgency::Normal, sql).await?)
     }
 
     /// Returns snapshots of those of the locks `names` that have a row.

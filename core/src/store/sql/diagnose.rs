@@ -1,7 +1,7 @@
 //! Checks a database's configuration, the tables and the user's privileges.
 //!
-//! The checks use a connection of their own, because the pool would create missing tables. No
-//! statement changes a row.
+//! The checks use a connection of their own, because they need to see each error. No statement changes
+//! a row.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use tokio::sync::{Notify, oneshot};
 use super::SqlDialect;
 use super::connector::{Connector, Role};
 use super::driver::{Connection, Failure, Row, SqlError, schema_advice};
+use super::shedlock::diagnose::check_time_columns;
 use super::shedlock::table::{lookup_sql, only_candidate};
 use super::statements::{Statements, number, unexpected_row};
 use crate::options::REQUEST_TIMEOUT;
@@ -53,6 +54,10 @@ async fn run(connector: &Connector, findings: &mut Vec<Finding>) -> Result<()> {
     for table in checks.tables().await? {
         findings.extend(checks.access(&table).await?);
         findings.extend(checks.storage(&table).await?);
+        if url.shedlock_table.is_some() {
+            let found = check_time_columns(&mut *checks.connection, &connector.sql, &table).await;
+            findings.extend(unless_rejected("the time zone", found)?);
+        }
     }
     findings.extend(unless_rejected("durability", checks.durability().await)?);
     findings.extend(unless_rejected("replication", checks.replication().await)?);

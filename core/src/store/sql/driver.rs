@@ -109,9 +109,11 @@ pub(super) fn connect_error(
     url: &SqlUrl,
     cause: impl std::error::Error + Send + Sync + 'static,
 ) -> Error {
-    let (kind, message) = match crate::store::net::tls::is_certificate_error(&cause) {
-        true => (ErrorKind::StoreFailed, format!("the TLS handshake with {url} failed")),
-        false => (ErrorKind::StoreUnavailable, format!("cannot connect to {url}")),
+    let (kind, message) = match crate::store::net::tls::handshake_advice(&cause) {
+        Some(advice) => {
+            (ErrorKind::StoreFailed, format!("the TLS handshake with {url} failed: {advice}"))
+        }
+        None => (ErrorKind::StoreUnavailable, format!("cannot connect to {url}")),
     };
     Error::new(kind, message).with_source(cause)
 }

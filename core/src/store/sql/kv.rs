@@ -118,7 +118,7 @@ impl KvRow {
 
 impl SqlStore {
     async fn read(&self, sql: String) -> Result<(Vec<StoredRow>, Timestamp)> {
-        StoredRow::parse_all(self.db.requests.query(sql).await?.value)
+        StoredRow::parse_all(self.db.requests.read(Urgency::Normal, sql).await?)
     }
 
     async fn read_entry(&self, name: &Name) -> Result<KvRow> {

@@ -10,6 +10,7 @@
 //! transaction mode works.
 
 mod acquire;
+mod budget;
 mod connector;
 mod database;
 mod diagnose;
@@ -17,7 +18,6 @@ mod driver;
 #[cfg(any(test, leasehold_fuzz))]
 pub(crate) mod fuzz;
 mod kv;
-mod libpq;
 mod lock_row;
 mod merge;
 #[cfg(feature = "mysql")]
@@ -29,12 +29,11 @@ mod pool;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod queue_statements;
+mod reconnect;
 mod schema;
-mod search_path;
 mod shedlock;
 mod statements;
 mod store;
-mod tls_parameters;
 mod turns;
 mod url;
 mod waiter_row;

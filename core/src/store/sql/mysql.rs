@@ -1,24 +1,40 @@
 //! The driver for MySQL and MariaDB, on mysql_async.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts, Value};
 
 use super::SqlUrl;
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use super::url::is_socket;
 use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
-use crate::sys::BoxFuture;
+use crate::sys::{BootTime, BoxFuture, Env, ForkSafeOnce, lock};
 use crate::{Error, ErrorKind, Result};
 
 /// Overrides the server's defaults. The timeouts are in seconds; see `statements.rs`. The network
 /// timeouts free the rows of a client that stops in the middle of a request or a response.
 const SESSION_SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
     SET SESSION autocommit = 1, completion_type = 0, innodb_lock_wait_timeout = 2, lock_wait_timeout = 2, \
-    net_read_timeout = 2, net_write_timeout = 2";
+    net_read_timeout = 2, net_write_timeout = 2, \
+    sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = 18446744073709551615";
 
-pub(super) struct MysqlDriver;
+/// How long a server that offered no TLS is not asked for it again.
+const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(600);
+const ER_SECURE_TRANSPORT_REQUIRED: u16 = 3159;
+
+/// The servers that offered no TLS, each with the time of its next probe.
+///
+/// mysql_async aborts the handshake in that case. The server counts that against the client's host, and
+/// eventually blocks all of its programs, so the clients of a process share what they have found.
+static WITHOUT_TLS: ForkSafeOnce<Mutex<HashMap<(String, u16), BootTime>>> = ForkSafeOnce::new();
+
+pub(super) struct MysqlDriver {
+    pub(super) env: Env,
+}
 
 struct MysqlConnection {
     connection: Conn,
@@ -33,42 +49,71 @@ impl Driver for MysqlDriver {
         _: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
         Box::pin(async move {
-            let (url, (host, port)) = (&url, &url.hosts[host]);
-            // Cloud identity tokens are sent with `mysql_clear_password`, which an impostor could also request.
-            let verified = url.require_tls
-                && url.tls.as_ref().is_some_and(|tls| tls.verify != TlsVerify::None);
-            // The server's `init_connect` may have selected another database.
-            let use_database = format!("USE `{}`", url.database.replace('`', "``"));
-            let options = OptsBuilder::default()
-                .ip_or_hostname(host)
-                .tcp_port(*port)
-                .user(Some(&url.user))
-                .pass(driver::password(url)?)
-                .enable_cleartext_plugin(verified)
-                .db_name(Some(&url.database))
-                .prefer_socket(false)
-                .tcp_keepalive(Some(tcp::KEEPALIVE_IDLE))
-                .init(vec![SESSION_SETTINGS.to_owned(), use_database]);
-            let tls = url.tls.as_ref().map(ssl_options).transpose()?;
-            let connection = match Conn::new(options.clone().ssl_opts(tls)).await {
+            let connection = self.open(&url, &url.hosts[host]).await?;
+            Ok(Box::new(MysqlConnection { connection, url }) as _)
+        })
+    }
+}
+
+impl MysqlDriver {
+    async fn open(&self, url: &SqlUrl, server: &(String, u16)) -> Result<Conn> {
+        let options = options(url, server)?;
+        let without_tls = WITHOUT_TLS.get_or_try_init(|| Ok::<_, Error>(Mutex::default()))?;
+        let lacks_tls = lock(&without_tls).get(server).is_some_and(|until| self.env.now() < *until);
+        let tries_tls = url.require_tls || !(lacks_tls || is_socket(&server.0));
+        if let Some(tls) = url.tls.as_ref().filter(|_| tries_tls) {
+            match Conn::new(options.clone().ssl_opts(ssl_options(tls)?)).await {
                 Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) => {
                     if url.require_tls {
                         return Err(driver::tls_not_offered(url));
                     }
-                    Conn::new(options).await
+                    lock(&without_tls).insert(server.clone(), self.env.now() + TLS_PROBE_INTERVAL);
                 }
-                result => result,
-            };
-            let connection = connection.map_err(|error| match error {
-                mysql_async::Error::Server(_) => classify(url, &error).error,
-                mysql_async::Error::Driver(DriverError::CleartextPluginDisabled) => {
-                    let message = format!("{url} requests the password as clear text: set sslmode to verify-ca or verify-full");
-                    Error::new(ErrorKind::StoreFailed, message)
-                }
-                error => driver::connect_error(url, error),
-            })?;
-            Ok(Box::new(MysqlConnection { connection, url: Arc::clone(url) }) as _)
+                result => return result.map_err(|error| connect_error(url, error)),
+            }
+        }
+        Conn::new(options).await.map_err(|error| match &error {
+            mysql_async::Error::Server(reply)
+                if reply.code == ER_SECURE_TRANSPORT_REQUIRED && lacks_tls && url.tls.is_some() =>
+            {
+                // The server has been given a certificate meanwhile, and the retry will use TLS.
+                lock(&without_tls).remove(server);
+                SqlError::from_server(url, Failure::Busy, &reply.message).error
+            }
+            _ => connect_error(url, error),
         })
+    }
+}
+
+fn options(url: &SqlUrl, (host, port): &(String, u16)) -> Result<OptsBuilder> {
+    // Cloud identity tokens are sent with `mysql_clear_password`, which an impostor could also request.
+    let verified =
+        url.require_tls && url.tls.as_ref().is_some_and(|tls| tls.verify != TlsVerify::None);
+    // The server's `init_connect` may have selected another database.
+    let use_database = format!("USE `{}`", url.database.replace('`', "``"));
+    Ok(OptsBuilder::default()
+        .ip_or_hostname(host)
+        .tcp_port(*port)
+        .socket(is_socket(host).then_some(host))
+        .user(Some(&url.user))
+        .pass(driver::password(url)?)
+        .enable_cleartext_plugin(verified)
+        .db_name(Some(&url.database))
+        .prefer_socket(false)
+        .tcp_keepalive(Some(tcp::KEEPALIVE_IDLE))
+        .init(vec![SESSION_SETTINGS.to_owned(), use_database]))
+}
+
+fn connect_error(url: &SqlUrl, error: mysql_async::Error) -> Error {
+    match error {
+        mysql_async::Error::Server(_) => classify(url, &error).error,
+        mysql_async::Error::Driver(DriverError::CleartextPluginDisabled) => {
+            let message = format!(
+                "{url} requests the password as clear text: set sslmode to verify-ca or verify-full"
+            );
+            Error::new(ErrorKind::StoreFailed, message)
+        }
+        error => driver::connect_error(url, error),
     }
 }
 
@@ -113,22 +158,39 @@ impl Connection for MysqlConnection {
     }
 }
 
-/// Classifies an error by its number (MySQL's "Server Error Message Reference").
 fn classify(url: &SqlUrl, error: &mysql_async::Error) -> SqlError {
     let mysql_async::Error::Server(error) = error else {
         return SqlError::disconnected(url, error.to_string());
     };
-    let failure = match error.code {
-        1020 | 1213 | 3101 => Failure::Conflict,
-        // Group Replication reports 3100 on a member that has left its group.
-        1040 | 1047 | 1203 | 1205 | 1226 | 1317 | 3100 => Failure::Busy,
-        1290 | 1792 | 1836 => Failure::ReadOnly,
-        1021 | 1114 => Failure::OutOfSpace,
+    SqlError::from_server(url, failure_of(error.code, &error.state), &error.message)
+}
+
+/// Classifies an error by its number (MySQL's and MariaDB's error references), or else by its SQLSTATE.
+fn failure_of(code: u16, state: &str) -> Failure {
+    match code {
+        // A changed row or table, a deadlock, and a failed certification in Group Replication.
+        1020 | 1412 | 1213 | 3101 => Failure::Conflict,
+        // Limits on connections, threads and transactions.
+        1040 | 1041 | 1135 | 1203 | 1226 | 1637 => Failure::Busy,
+        // A lock wait or statement has timed out, or was interrupted.
+        1205 | 1223 | 1317 | 1969 | 3024 | 3572 => Failure::Busy,
+        // The server is starting or offline, or is not in step with its Galera cluster or its group.
+        1047 | 3032 | 3100 | 3168 | 3796..=3798 => Failure::Busy,
+        // The commit has failed in the storage engine or in replication, with an unknown outcome.
+        1180 => Failure::Busy,
+        // ProxySQL has no usable backend.
+        9001 | 9002 => Failure::Busy,
+        1015 | 1036 | 1290 | 1792 | 1836 | 1874 | 1881 => Failure::ReadOnly,
+        1021 | 1037 | 1038 | 1114 | 1206 => Failure::OutOfSpace,
         1146 => Failure::MissingTable,
-        1045 | 1698 => Failure::Authentication,
+        1045 | 1251 | 1698 | 1820 | 1862 => Failure::Authentication,
         1044 | 1142 | 1143 => Failure::Permission,
-        1053 | 1152..=1161 | 1927 | 4031 => Failure::Disconnected,
+        // A packet that is too large has the SQLSTATE of a lost connection.
+        1153 => Failure::Other,
+        // A shutdown, a killed or idle session, and the client errors that a proxy passes on.
+        1053 | 1927 | 3169 | 4031 | 2002 | 2003 | 2006 | 2013 | 9006 => Failure::Disconnected,
+        _ if state.starts_with("08") => Failure::Disconnected,
+        _ if state.starts_with("40") => Failure::Conflict,
         _ => Failure::Other,
-    };
-    SqlError::from_server(url, failure, &error.message)
+    }
 }

@@ -28,6 +28,8 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_ANNOUNCED: usize = 8;
 const TEST_MESSAGE: &str = "test";
 const TEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay after a subscription could not be started, and between polls of a missing table.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Notifier {
     connector: Arc<Connector>,
@@ -47,6 +49,7 @@ struct State {
     watches: HashMap<Name, (u64, BootTime)>,
     last_queued: Option<AttemptId>,
     last_new_wait: BootTime,
+    channel_used_at: BootTime,
     polling: bool,
 }
 
@@ -108,7 +111,9 @@ impl Notifier {
 
     /// Returns the channel to record with a waiter or a watch.
     pub(super) fn channel(&self) -> u64 {
-        if lock(&self.state).subscription == Subscription::Active { self.own_channel } else { 0 }
+        let mut state = lock(&self.state);
+        state.channel_used_at = self.connector.env.now();
+        if state.subscription == Subscription::Active { self.own_channel } else { 0 }
     }
 
     /// Returns whether this client will never be notified.
@@ -277,13 +282,18 @@ impl Notifier {
     async fn poll_once(&self, locks: &[Name], entries: &[Name]) -> Result<()> {
         let sql = &self.connector.sql;
         if !locks.is_empty() {
-            let rows = self.pool.query_as(Urgency::High, sql.read_handoffs(locks)).await?.value;
+            let rows = self.pool.read(Urgency::High, sql.read_handoffs(locks)).await?;
             for message in rows.iter().flatten().flatten().flat_map(|column| column.lines()) {
                 self.dispatch(message);
             }
         }
         if !entries.is_empty() {
-            let rows = self.pool.query(sql.read_versions(entries)).await?.value;
+            let rows = self.pool.read(Urgency::Normal, sql.read_versions(entries)).await?;
+            if rows.is_empty() {
+                // The server logs each query of a missing table as an error.
+                let env = &self.connector.env;
+                timeout_at(env, env.now() + RETRY_DELAY, self.new_wait.notified()).await;
+            }
             for StoredRow { name, last_token, .. } in StoredRow::parse_all(rows)?.0 {
                 if lock(&self.state).watches.get(&name).is_some_and(|(seen, _)| last_token > *seen)
                 {
@@ -296,6 +306,10 @@ impl Notifier {
 
     async fn subscribe(self: Arc<Self>) {
         let next = self.listen().await.unwrap_or(Subscription::Idle);
+        if next == Subscription::Idle && lock(&self.state).subscription == Subscription::Starting {
+            let env = &self.connector.env;
+            env.sleep_until(env.now() + env.jitter(RETRY_DELAY)).await;
+        }
         let previous = std::mem::replace(&mut lock(&self.state).subscription, next);
         if let (Subscription::Active, Some(listener)) =
             (previous, self.listener.get().and_then(Weak::upgrade))
@@ -304,9 +318,12 @@ impl Notifier {
         }
     }
 
-    /// Receives notifications until the connection ends or the primary changes, and returns the next state.
+    /// Receives notifications until the connection ends or is idle, or the primary changes. Returns the
+    /// next state.
     async fn listen(&self) -> Option<Subscription> {
         let Connector { env, sql, .. } = &*self.connector;
+        // With a channel, a watch is a write, which would create the tables.
+        self.pool.read(Urgency::Normal, sql.ping()).await.ok()?.pop()?;
         let (sender, mut messages) = mpsc::unbounded_channel();
         let forward = move |message: Option<&str>| drop(sender.send(message.map(str::to_owned)));
         let HostConnection { mut connection, host } =
@@ -323,9 +340,21 @@ impl Notifier {
         };
         test??;
         lock(&self.state).subscription = Subscription::Active;
-        loop {
-            let message = run_unless(self.connector.replaced(host), messages.recv()).await;
-            self.dispatch(&message.ok()???);
+        let receive = async {
+            while let Some(message) = messages.recv().await.flatten() {
+                self.dispatch(&message);
+            }
+        };
+        let _ = run_unless(run_unless(self.connector.replaced(host), self.unused()), receive).await;
+        None
+    }
+
+    /// Waits until no request has used the channel for the idle timeout. Waiters use it in heartbeats.
+    async fn unused(&self) {
+        let Connector { env, sql, .. } = &*self.connector;
+        let expiry = || lock(&self.state).channel_used_at + sql.url.idle_timeout;
+        while env.now() < expiry() {
+            env.sleep_until(expiry()).await;
         }
     }
 }

@@ -24,6 +24,7 @@ pub(super) fn password(url: &SqlUrl, host: usize) -> Result<String> {
     }
     let content = std::fs::read(path).map_err(unreadable)?;
     let (host, port) = &url.hosts[host];
+    let host = if super::url::is_socket(host) { "localhost" } else { host };
     find(&String::from_utf8_lossy(&content), [host, &port.to_string(), &url.database, &url.user])
         .ok_or_else(|| missing(&format!("no line of {path:?} matches")))
 }

@@ -13,23 +13,18 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::connector::{Connector, HostConnection, Role};
-use super::driver::{Failure, Row, SqlError, schema_advice};
+use super::driver::{Connection, Failure, Row, SqlError, schema_advice};
+use super::reconnect::Reconnect;
 use super::turns::Turns;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{run_unless, timeout_at};
 use crate::sys::{BootTime, lock};
 use crate::{Error, ErrorKind, Name, Result};
 
-/// After a failed connect, requests fail with the same error for this long.
-const RECONNECT_DELAY: Duration = Duration::from_millis(50);
-/// A firewall may have dropped a connection that was idle for longer.
-const MAX_IDLE: Duration = Duration::from_secs(120);
 /// A request that takes longer may be waiting for a deposed primary.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 /// How long a connection that does not respond is kept at most. A proxy may have swallowed it.
 const MAX_STALL: Duration = Duration::from_secs(600);
-/// How long a server that rejects a further connection is not asked again, while others are open.
-const CONNECTION_LIMIT_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRIES: u32 = 5;
 
 /// The connections of one runtime.
@@ -54,6 +49,15 @@ pub(super) enum Urgency {
     High,
 }
 
+/// Whether a request changes anything.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    /// It never creates the tables. They would belong to the reader, who may be an operator, and the
+    /// application could then not use them.
+    Read,
+    Write,
+}
+
 /// Counts a connection as in use.
 struct InUse<'a>(&'a Pool);
 
@@ -64,12 +68,13 @@ impl Drop for InUse<'_> {
     }
 }
 
-#[derive(Default)]
 struct State {
     in_use: usize,
-    /// Each with the time of its last use.
+    /// Each with the time of its last use, oldest first.
     idle: Vec<(HostConnection, BootTime)>,
-    connect_error: Option<(Error, BootTime)>,
+    /// Whether a task closes them after the idle timeout.
+    is_expiring: bool,
+    reconnect: Reconnect,
     last_response_at: BootTime,
 }
 
@@ -81,7 +86,17 @@ pub(super) struct Response<T> {
 
 impl Pool {
     pub(super) fn new(connector: &Arc<Connector>, role: Role) -> Arc<Self> {
-        let size = connector.sql.url.max_connections;
+        let size = match role {
+            Role::Requests => connector.sql.url.connections.requests,
+            Role::Renewals => connector.sql.url.connections.renewals,
+        };
+        let state = State {
+            in_use: 0,
+            idle: Vec::new(),
+            is_expiring: false,
+            reconnect: Reconnect::new(role),
+            last_response_at: BootTime::default(),
+        };
         Arc::new(Self {
             connector: Arc::clone(connector),
             role,
@@ -89,8 +104,13 @@ impl Pool {
             normal_permits: Arc::new(Semaphore::new((size - 1).max(1))),
             turns: Default::default(),
             returned: Notify::new(),
-            state: Mutex::default(),
+            state: Mutex::new(state),
         })
+    }
+
+    /// Runs statements that change nothing. Returns no rows if the tables do not exist.
+    pub(super) async fn read(self: &Arc<Self>, urgency: Urgency, sql: String) -> Result<Vec<Row>> {
+        Ok(self.submit(Access::Read, urgency, &[], sql, |rows| Ok((rows, None))).await?.value)
     }
 
     /// Runs statements that are safe to repeat, in one round trip.
@@ -125,6 +145,17 @@ impl Pool {
         first: String,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError> + Send + Sync + 'static,
     ) -> Result<Response<T>> {
+        self.submit(Access::Write, urgency, names, first, decide).await
+    }
+
+    async fn submit<T: Send + 'static>(
+        self: &Arc<Self>,
+        access: Access,
+        urgency: Urgency,
+        names: &[Name],
+        first: String,
+        decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError> + Send + Sync + 'static,
+    ) -> Result<Response<T>> {
         let turns = self.turns[urgency as usize].take(names).await;
         let normal = (urgency == Urgency::Normal).then_some(&self.normal_permits);
         let mut permits = Vec::with_capacity(2);
@@ -134,8 +165,9 @@ impl Pool {
         let (pool, (sender, result)) = (Arc::clone(self), oneshot::channel());
         let task = async move {
             let env = &pool.connector.env;
-            let (start, deadline) = (env.now(), env.now() + REQUEST_TIMEOUT);
-            let mut run = pin!(pool.run(&first, &decide, deadline));
+            let start = env.now();
+            let deadline = start + pool.timeout(access);
+            let mut run = pin!(pool.run(access, &first, &decide, deadline));
             let mut response = timeout_at(env, start + STALL_THRESHOLD, &mut run).await;
             if response.is_none() {
                 pool.connector.suspect_primary(pool.role);
@@ -146,7 +178,7 @@ impl Pool {
                 return drop(sender.send(response));
             }
             drop(turns);
-            pool.close_idle();
+            pool.close_idle_before(start);
             // Beyond the client's allowance, a stalled connection keeps its place in the pool.
             let allowance = pool.connector.stalled.try_acquire();
             let _permits = allowance.is_err().then_some(permits);
@@ -158,9 +190,21 @@ impl Pool {
         result.await.unwrap_or_else(|_| Err(Error::no_response()))
     }
 
+    /// A write gets no extra time for connecting, because it must not outlive its tombstone. The
+    /// connection that it has begun to open then serves its retry.
+    fn timeout(&self, access: Access) -> Duration {
+        match self.connector.sql.url.connect_timeout {
+            Some(connect) if access == Access::Read && !self.has_connection() => {
+                connect + REQUEST_TIMEOUT
+            }
+            _ => REQUEST_TIMEOUT,
+        }
+    }
+
     /// Sends nothing after `deadline`, but waits for the response to what it has sent.
     async fn run<T>(
-        &self,
+        self: &Arc<Self>,
+        access: Access,
         first: &str,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError>,
         deadline: BootTime,
@@ -170,12 +214,11 @@ impl Pool {
         let mut created = false;
         let mut retries = 0;
         loop {
-            let taken = run_unless(env.sleep_until(deadline), self.take_connection()).await;
-            let (mut taken, reused, in_use) = taken.map_err(|()| Error::no_response())??;
+            let (mut taken, reused, in_use) = self.take_connection(deadline).await?;
             let connection = &mut taken.connection;
             let mut committing = false;
             let result = async {
-                let (value, last) = decide(connection.run(first).await?)?;
+                let (value, last) = decide(run_first(&mut **connection, access, first).await?)?;
                 if let Some(last) = last {
                     if env.now() >= deadline {
                         return Err(Error::no_response().into());
@@ -195,9 +238,12 @@ impl Pool {
                     }
                     Err(error) => error,
                 };
+            if failure == Failure::ReadOnly && !reused {
+                self.connector.skip(taken.host);
+            }
             drop((taken, in_use));
             if matches!(failure, Failure::Disconnected | Failure::ReadOnly) {
-                self.close_idle();
+                self.close_idle_before(BootTime::NEVER);
             }
             retries += 1;
             match failure {
@@ -206,7 +252,7 @@ impl Pool {
                 Failure::ReadOnly if reused => {}
                 Failure::Disconnected if (reused || replaced) && !committing => resent = true,
                 Failure::MissingTable if !std::mem::replace(&mut created, true) => {
-                    self.create_tables().await?
+                    self.create_tables(deadline).await?
                 }
                 _ => return Err(error),
             }
@@ -217,9 +263,9 @@ impl Pool {
         SqlError::disconnected(&self.connector.sql.url, "another host became the primary".into())
     }
 
-    async fn create_tables(&self) -> Result<()> {
+    async fn create_tables(self: &Arc<Self>, deadline: BootTime) -> Result<()> {
         let sql = &self.connector.sql;
-        let (mut taken, _, _in_use) = self.take_connection().await?;
+        let (mut taken, _, _in_use) = self.take_connection(deadline).await?;
         match taken.connection.run(&sql.create_tables()).await {
             Ok(_) => {
                 self.put_back(taken);
@@ -243,11 +289,22 @@ impl Pool {
 
     /// Returns a connection, and whether it has been used before. If the server accepts no further
     /// connection, it waits for one that is in use.
-    async fn take_connection(&self) -> Result<(HostConnection, bool, InUse<'_>)> {
+    async fn take_connection(
+        self: &Arc<Self>,
+        deadline: BootTime,
+    ) -> Result<(HostConnection, bool, InUse<'_>)> {
+        let env = &self.connector.env;
         loop {
             let returned = self.returned.notified();
             let error = match self.take_idle_or_connect().await {
-                Ok((connection, reused)) => return Ok((connection, reused, InUse(self))),
+                Ok((connection, reused)) if env.now() < deadline => {
+                    return Ok((connection, reused, InUse(self)));
+                }
+                Ok((connection, _)) => {
+                    let _in_use = InUse(self);
+                    self.put_back(connection);
+                    return Err(Error::no_response());
+                }
                 Err(error) => error,
             };
             let (has_idle, in_use) = {
@@ -256,7 +313,7 @@ impl Pool {
             };
             match (has_idle, in_use) {
                 (true, _) => {}
-                (false, true) => returned.await,
+                (false, true) => timeout_at(env, deadline, returned).await.ok_or(error)?,
                 (false, false) => return Err(error),
             }
         }
@@ -266,37 +323,56 @@ impl Pool {
         let env = &self.connector.env;
         {
             let (mut state, now) = (lock(&self.state), env.now());
-            let primary = self.connector.primary();
-            state.idle.retain(|(idle, since)| idle.host == primary && now.since(*since) < MAX_IDLE);
+            let (primary, timeout) =
+                (self.connector.primary(), self.connector.sql.url.idle_timeout);
+            state.idle.retain(|(idle, since)| idle.host == primary && now.since(*since) < timeout);
             if let Some((connection, _)) = state.idle.pop() {
                 state.in_use += 1;
                 return Ok((connection, true));
             }
-            let delay = if state.in_use > 0 { CONNECTION_LIMIT_DELAY } else { RECONNECT_DELAY };
-            if let Some((error, _)) =
-                state.connect_error.as_ref().filter(|(_, at)| now < *at + delay)
-            {
-                return Err(error.clone());
-            }
+            state.reconnect.check(now, state.in_use > 0)?;
         }
-        let connection = self.connector.connect(self.role, None).await.inspect_err(|error| {
-            lock(&self.state).connect_error = Some((error.clone(), env.now()));
-        })?;
-        lock(&self.state).in_use += 1;
-        Ok((connection, false))
+        let result = self.connector.connect(self.role, None).await;
+        let mut state = lock(&self.state);
+        state.reconnect.record(env, result.as_ref().err());
+        state.in_use += usize::from(result.is_ok());
+        Ok((result?, false))
     }
 
-    fn put_back(&self, connection: HostConnection) {
+    fn put_back(self: &Arc<Self>, connection: HostConnection) {
         let (mut state, now) = (lock(&self.state), self.connector.env.now());
         state.last_response_at = now;
-        if !self.permits.is_closed() {
-            state.idle.push((connection, now));
+        if self.permits.is_closed() {
+            return;
+        }
+        state.idle.push((connection, now));
+        if !std::mem::replace(&mut state.is_expiring, true) {
+            drop(state);
+            let closed = self.connector.closed.clone().cancelled_owned();
+            let task = run_unless(closed, Arc::clone(self).expire_idle());
+            self.connector.spawn(self.role, Box::pin(async { task.await.unwrap_or(()) }));
         }
     }
 
-    /// Closes the idle connections, because they probably share the fate of one that has failed.
-    fn close_idle(&self) {
-        let _idle = std::mem::take(&mut lock(&self.state).idle);
+    /// Closes connections once they have been idle for too long, until none is idle.
+    async fn expire_idle(self: Arc<Self>) {
+        let (env, timeout) = (&self.connector.env, self.connector.sql.url.idle_timeout);
+        loop {
+            let oldest = {
+                let mut state = lock(&self.state);
+                state.idle.retain(|(_, since)| env.now().since(*since) < timeout);
+                state.is_expiring = !state.idle.is_empty();
+                state.idle.first().map(|(_, since)| *since)
+            };
+            let Some(since) = oldest else { return };
+            env.sleep_until(since + timeout).await;
+        }
+    }
+
+    /// Closes the connections that were idle before `time`. They probably share the fate of one that
+    /// has failed since.
+    fn close_idle_before(&self, time: BootTime) {
+        lock(&self.state).idle.retain(|(_, since)| *since > time);
     }
 
     /// Returns whether a request would have to wait for another to finish.
@@ -318,6 +394,20 @@ impl Pool {
         self.permits.close();
         self.normal_permits.close();
         self.connector.closed.cancel();
-        self.close_idle();
+        self.close_idle_before(BootTime::NEVER);
+    }
+}
+
+/// Runs a request's first statements. To a read, missing tables are empty.
+async fn run_first(
+    connection: &mut dyn Connection,
+    access: Access,
+    sql: &str,
+) -> Result<Vec<Row>, SqlError> {
+    match connection.run(sql).await {
+        Err(SqlError { failure: Failure::MissingTable, .. }) if access == Access::Read => {
+            connection.run("ROLLBACK").await
+        }
+        result => result,
     }
 }

@@ -6,13 +6,16 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use tokio::net::UnixStream;
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use super::url::is_socket;
 use super::{SqlUrl, passfile};
 use crate::runtime::{run_unless, spawn_here};
 use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
@@ -22,6 +25,20 @@ use crate::{Error, ErrorKind, Result};
 /// If the wait for a synchronous standby is cancelled, `COMMIT` succeeds with only a warning from this
 /// function (`syncrep.c`). The warning has no code of its own, and its text is translated.
 const STANDBY_WAIT_ROUTINE: &str = "SyncRepWaitForLSN";
+
+/// Poolers and proxies use one code for all their errors, so only the text distinguishes them. These are
+/// from pgbouncer, Supavisor and Neon's proxy, in lower case.
+const PROXY_ERRORS: [(&str, Failure); 7] = [
+    ("authentication failed", Failure::Authentication),
+    ("no such user", Failure::Authentication),
+    ("no such database", Failure::Other),
+    ("unsupported startup parameter", Failure::Other),
+    ("max client", Failure::Busy),
+    ("too many connection", Failure::Busy),
+    ("connect to compute node", Failure::Busy),
+];
+
+type Stream = Either<tcp::Socket, tcp::Socket<UnixStream>>;
 
 #[derive(Default)]
 pub(super) struct PostgresDriver {
@@ -61,6 +78,13 @@ impl PostgresDriver {
         config
     }
 
+    async fn open(&self, host: &str, port: u16) -> std::io::Result<Stream> {
+        if is_socket(host) {
+            return Ok(Either::Right(tcp::connect_unix(&format!("{host}/.s.PGSQL.{port}")).await?));
+        }
+        Ok(Either::Left(tcp::connect(host, port, &self.preferred_address).await?))
+    }
+
     fn connect_error(
         url: &SqlUrl,
         error: tokio_postgres::Error,
@@ -93,13 +117,14 @@ impl Driver for PostgresDriver {
             let (host, port) = &url.hosts[host];
             let unused = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
             let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused))?;
-            let tls = MakeTlsConnect::<tcp::Socket>::make_tls_connect(
+            let tls = MakeTlsConnect::<Stream>::make_tls_connect(
                 &mut MakeRustlsConnect::new(tls),
-                host,
+                // The server offers no TLS on a socket.
+                if is_socket(host) { "localhost" } else { host },
             )
             .map_err(|cause| driver::connect_error(url, cause))?;
             let config = Self::config(url, password.as_ref().ok());
-            let socket = tcp::connect(host, *port, &self.preferred_address).await;
+            let socket = self.open(host, *port).await;
             let socket = socket.map_err(|cause| driver::connect_error(url, cause))?;
             let (client, mut connection) = config
                 .connect_raw(socket, tls)
@@ -127,7 +152,8 @@ impl Driver for PostgresDriver {
                 }
                 notify(None);
             };
-            let drive = run_unless(closed.clone().cancelled_owned(), drive);
+            // In this order, an idle connection first sends `Terminate`, and the server logs no error.
+            let drive = run_unless(drive, closed.clone().cancelled_owned());
             spawn_here(async { drive.await.unwrap_or(()) });
             let (url, _close_on_drop) = (Arc::clone(url), closed.drop_guard());
             Ok(Box::new(PostgresConnection { client, url, unreplicated, _close_on_drop }) as _)
@@ -162,19 +188,27 @@ fn classify(url: &SqlUrl, error: &tokio_postgres::Error) -> SqlError {
         let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
         return SqlError::disconnected(url, cause);
     };
-    let failure = match error.code().code() {
-        "40001" | "40P01" => Failure::Conflict,
-        "55P03" | "57014" | "57P03" | "53300" => Failure::Busy,
-        "25006" => Failure::ReadOnly,
-        "53100" | "53200" => Failure::OutOfSpace,
-        "42P01" | "3F000" => Failure::MissingTable,
-        "28000" | "28P01" => Failure::Authentication,
-        "42501" => Failure::Permission,
-        // pgbouncer reports all of its errors as protocol violations.
-        "08P01" if error.message().contains("authentication failed") => Failure::Authentication,
-        "25P03" => Failure::Disconnected,
-        code if code.starts_with("08") || code.starts_with("57P") => Failure::Disconnected,
+    SqlError::from_server(url, failure_of(error.code().code(), error.message()), error.message())
+}
+
+fn failure_of(code: &str, message: &str) -> Failure {
+    let message = message.to_ascii_lowercase();
+    let of_proxy = PROXY_ERRORS.iter().find(|(text, _)| message.contains(text));
+    match (code.get(..2).unwrap_or_default(), code) {
+        (_, "08P01" | "XX000") if let Some((_, failure)) = of_proxy => *failure,
+        // The outcome is unknown, or the session's transaction has been aborted or has timed out.
+        (_, "40003" | "25P02" | "25P03" | "25P04") => Failure::Disconnected,
+        ("40", _) | (_, "72000") => Failure::Conflict,
+        (_, "53100" | "53200") => Failure::OutOfSpace,
+        // Insufficient resources, objects that are locked or closed, and the system's errors.
+        ("53" | "55" | "58", _) | (_, "57014" | "57P03") => Failure::Busy,
+        ("08" | "57", _) => Failure::Disconnected,
+        (_, "25006") => Failure::ReadOnly,
+        // A standby rejects every query if the default isolation level is serializable.
+        (_, "0A000") if message.contains("hot standby") => Failure::ReadOnly,
+        (_, "42P01" | "3F000") => Failure::MissingTable,
+        ("28", _) => Failure::Authentication,
+        (_, "42501") => Failure::Permission,
         _ => Failure::Other,
-    };
-    SqlError::from_server(url, failure, error.message())
+    }
 }

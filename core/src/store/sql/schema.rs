@@ -1,9 +1,28 @@
 //! The tables, and the SQL that users run on them.
 
+use super::connector::{Connector, Role};
+use super::pool::{Pool, Urgency};
 use super::{SqlDialect, SqlUrl};
+use crate::Result;
 use crate::store::postgres_catalog as catalog;
 
 impl SqlUrl {
+    /// Creates the tables, unless they exist.
+    ///
+    /// # Errors
+    /// Any store error.
+    pub async fn create_tables(&self) -> Result<()> {
+        let connector = Connector::new(self, &crate::runtime::default_env()?, None, None);
+        let pool = Pool::new(&connector, Role::Requests);
+        // Only a read waits for a database that is starting.
+        let mut result = pool.read(Urgency::Normal, "SELECT 1".to_owned()).await.map(drop);
+        if result.is_ok() {
+            result = pool.query(connector.sql.create_tables()).await.map(drop);
+        }
+        pool.close();
+        result
+    }
+
     /// Returns the statements that create the tables, unless they exist.
     #[must_use]
     pub fn create_tables_sql(&self) -> String {
@@ -13,12 +32,14 @@ impl SqlUrl {
             SqlDialect::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
         };
         if let Some(table) = &self.shedlock_table {
+            // MySQL's TIMESTAMP would depend on each session's time zone.
+            let time = if self.dialect == SqlDialect::Mysql { "DATETIME" } else { "TIMESTAMP" };
             let create = format!(
                 "\
 CREATE TABLE IF NOT EXISTS {locks} (
   name VARCHAR(64) NOT NULL PRIMARY KEY,
-  lock_until TIMESTAMP(3) NOT NULL,
-  locked_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3),
+  lock_until {time}(3) NOT NULL,
+  locked_at {time}(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3),
   locked_by VARCHAR(255) NOT NULL
 ){engine};"
             );

@@ -14,6 +14,7 @@ use crate::{Error, ErrorKind, Name, Result};
 
 /// How long an unused row is kept. Its last fencing token guards against a backward clock step.
 const ROW_RETENTION: Duration = Duration::from_secs(3600);
+pub(super) const TIME_ZERO: Timestamp = Timestamp { now: BootTime::from_nanos(0), wall_us: 0 };
 
 /// The columns that [`StoredRow::parse`] expects after the name, in each table.
 const LOCK_COLUMNS: &str = "last_token, state, time_base, holder_token, has_waiters, last_seq";
@@ -89,11 +90,15 @@ impl Statements {
         }
     }
 
-    /// Returns a row if the server accepts writes.
-    pub(super) fn if_writable(&self) -> &'static str {
+    /// Returns a row if the server accepts no writes. MySQL's variables differ between products and
+    /// versions. Aurora's readers set only `innodb_read_only`.
+    pub(super) fn if_read_only(&self) -> &'static str {
         match self.postgres {
-            true => "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'",
-            false => "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')",
+            true => "SELECT 1 WHERE current_setting('transaction_read_only') = 'on'",
+            false => {
+                "SHOW VARIABLES WHERE Value NOT IN ('0', 'OFF') AND Variable_name IN ('read_only', \
+                 'innodb_read_only', 'innodb_force_recovery', 'transaction_read_only', 'tx_read_only')"
+            }
         }
     }
 
@@ -125,8 +130,9 @@ impl Statements {
         format!("{}{}", if self.postgres { serialize } else { "" }, self.url.create_tables_sql())
     }
 
+    /// Returns one row, and fails unless all tables can be read.
     pub(super) fn ping(&self) -> String {
-        format!("SELECT 1 FROM {}, {}, {} LIMIT 0", self.locks, self.waiters, self.kv)
+        format!("SELECT count(*) FROM {}, {}, {} WHERE 1 = 0", self.locks, self.waiters, self.kv)
     }
 
     /// Starts a transaction. The server ends it if the client is silent for a second, so that a
@@ -413,8 +419,12 @@ impl Statements {
 }
 
 impl StoredRow {
-    /// Parses the result of a statement that reads rows and then the clock.
+    /// Parses the result of a statement that reads rows and then the clock. It is empty if the tables
+    /// do not exist.
     pub(super) fn parse_all(mut rows: Vec<Row>) -> Result<(Vec<Self>, Timestamp)> {
+        if rows.is_empty() {
+            return Ok((Vec::new(), TIME_ZERO));
+        }
         let wall_us = rows.pop().and_then(|row| number(row.first()?)).ok_or_else(unexpected_row)?;
         let rows = rows.into_iter().map(|row| Self::parse(row).ok_or_else(unexpected_row));
         Ok((rows.collect::<Result<_>>()?, Timestamp { now: from_micros(wall_us), wall_us }))

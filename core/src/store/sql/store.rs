@@ -20,6 +20,7 @@ use crate::store::queue::rules::{self, HandOff, Transaction};
 use crate::store::queue::{
     AcquireResponse, BackendListener, Heartbeat, HeartbeatResponse, QueueBackend,
 };
+use crate::store::sweep::log_failed_sweep;
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
@@ -127,7 +128,11 @@ impl SqlStore {
     pub(super) fn sweep_occasionally(&self) {
         if self.request_count.fetch_add(1, Ordering::Relaxed).is_multiple_of(SWEEP_INTERVAL) {
             let sweep = self.sweep();
-            self.db.connector.env.spawn(Box::pin(async { drop(sweep.await) }));
+            let env = self.db.connector.env.clone();
+            self.db
+                .connector
+                .env
+                .spawn(Box::pin(async move { log_failed_sweep(&env, sweep.await) }));
         }
     }
 
@@ -336,9 +341,16 @@ impl QueueBackend for SqlStore {
         options: &'a ForceReleaseOptions,
     ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
         let options = options.clone();
-        Box::pin(self.transact_one(name, Queues::Head, move |table, at, handoffs| {
-            rules::force_release(table, &options, at, handoffs)
-        }))
+        Box::pin(async move {
+            // A transaction would create the tables, with an operator as their owner.
+            if self.db.snapshots(&BTreeSet::from([name.clone()])).await?.is_empty() {
+                return Ok(ForceReleaseResult::NotHeld);
+            }
+            self.transact_one(name, Queues::Head, move |table, at, handoffs| {
+                rules::force_release(table, &options, at, handoffs)
+            })
+            .await
+        })
     }
 
     fn resize<'a>(
@@ -373,7 +385,8 @@ impl QueueBackend for SqlStore {
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async { self.db.requests.query(self.db.connector.sql.ping()).await.map(drop) })
+        let ping = self.db.connector.sql.ping();
+        Box::pin(async { self.db.requests.read(Urgency::Normal, ping).await.map(drop) })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {

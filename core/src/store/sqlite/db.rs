@@ -224,7 +224,8 @@ impl Db {
             match sweep(&open.connection, now) {
                 // The sweep is optional, so it must not fail the request when the disk is full.
                 Err(cause) if !is_full(&cause) => return Err(cause.into()),
-                _ => {}
+                Err(error) => tracing::warn!(%error, "could not delete expired records"),
+                Ok(()) => {}
             }
         }
         let transact = || {

@@ -12,7 +12,7 @@ use zookeeper_client as zk;
 
 use super::ZooKeeperUrl;
 use super::error::{convert, convert_connect, unavailable};
-use super::probe::any_replies;
+use super::probe::{Probe, probe};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
 use crate::sys::{Env, fork};
@@ -43,8 +43,9 @@ impl Connection {
             .with_session_timeout(timeout)
             .with_connection_timeout(CONNECTION_TIMEOUT)
             .with_fail_eagerly();
-        if let Some((user, password)) = &url.credentials {
-            connector = connector.with_auth("digest", format!("{user}:{password}").as_bytes());
+        if let Some(login) = &url.credentials {
+            let identity = format!("{}:{}", login.user, login.password()?);
+            connector = connector.with_auth("digest", identity.as_bytes());
         }
         #[cfg(feature = "zookeeper-tls")]
         if let Some(options) = &url.tls {
@@ -67,17 +68,19 @@ impl Connection {
         });
         let mut client = pin!(client);
         let quick = timeout_at(&env, env.now() + PROBE_TIMEOUT, &mut client).await;
+        let mut advice = None;
         if !matches!(quick, Some(Ok(_))) && !env.has_server_replied() {
-            let probe = timeout_at(&env, env.now() + PROBE_TIMEOUT, any_replies(&url.endpoints));
-            if probe.await == Some(true) {
-                env.record_server_reply();
+            match timeout_at(&env, env.now() + PROBE_TIMEOUT, probe(&url)).await {
+                Some(Probe::Replied) => env.record_server_reply(),
+                Some(Probe::HandshakeFailed(found)) => advice = Some(found),
+                Some(Probe::Silent) | None => {}
             }
         }
         let client = match quick {
             Some(result) => result,
             None => client.await,
         };
-        Ok(Self { client: client.map_err(|error| convert_connect(&url, error))?, url, env })
+        Ok(Self { client: client.map_err(|error| convert_connect(&url, error, advice))?, url, env })
     }
 
     /// Waits for the response to a request.

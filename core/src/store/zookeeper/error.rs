@@ -31,10 +31,14 @@ pub(super) fn convert(url: &ZooKeeperUrl, error: zk::Error) -> Error {
     Error::new(ErrorKind::StoreFailed, format!("ZooKeeper at {servers} replied: {error}{hint}"))
 }
 
-/// Converts the error of a connect. The crate does not report why a server was unreachable.
-pub(super) fn convert_connect(url: &ZooKeeperUrl, error: zk::Error) -> Error {
+/// Converts the error of a connect. The crate does not report why a server was unreachable, so the
+/// `advice` on a failed TLS handshake comes from a probe.
+pub(super) fn convert_connect(url: &ZooKeeperUrl, error: zk::Error, advice: Option<&str>) -> Error {
     if !matches!(error, zk::Error::NoHosts | zk::Error::Timeout) {
         return convert(url, error);
+    }
+    if let Some(advice) = advice {
+        return unavailable(url, &format!("failed the TLS handshake: {advice}"));
     }
     let tls = match &url.tls {
         None => "add ca= if the port uses TLS",

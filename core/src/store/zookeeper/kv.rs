@@ -4,7 +4,7 @@
 //! write instead replaces the container's only child, the *guard*, whose name is random.
 //!
 //! An entry expires by the leader's clock. If the servers support TTL nodes, the guard is one, so they
-//! eventually delete the entry. Otherwise it stays until its next write.
+//! eventually delete the entry. Otherwise its next write or a [sweep](super::sweep) does.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, Weak};
@@ -105,6 +105,19 @@ impl ZooKeeperStore {
         Ok(self.read_node(connection, path).await?.and_then(|stored| stored.entry))
     }
 
+    /// Deletes the entry `name` if it has expired, and returns whether it had.
+    pub(super) async fn remove_if_expired(
+        &self,
+        connection: &Connection,
+        name: &Name,
+    ) -> Result<bool> {
+        let path = self.entry_path(name);
+        let Some(Stored { guard, entry: None }) = self.read_node(connection, &path).await? else {
+            return Ok(false);
+        };
+        remove_expired(connection, &path, guard).await.map(|()| true)
+    }
+
     async fn list_entries(&self, prefix: &str) -> Result<Vec<(Name, KvEntry)>> {
         let connection = self.synced_connection().await?;
         let nodes = connection.children(&self.url.kv_path()).await?;
@@ -146,6 +159,11 @@ impl ZooKeeperStore {
             };
             match connection.response(self.commit(&connection, &path, guard, value, ttl)).await? {
                 Ok(version) => {
+                    if let Some(ttl) = ttl
+                        && self.kv.lacks_ttl_nodes.load(Ordering::Relaxed)
+                    {
+                        self.sweeper.on_write(&self.env, ttl);
+                    }
                     let entry =
                         |version| KvEntry { value: value.to_vec(), version, remaining_ttl: ttl };
                     return Ok((true, version.map(entry)));

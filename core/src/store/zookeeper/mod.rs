@@ -7,6 +7,7 @@
 mod acquire;
 mod attempts;
 mod connection;
+mod diagnose;
 mod error;
 #[cfg(any(test, leasehold_fuzz))]
 pub(crate) mod fuzz;
@@ -17,7 +18,9 @@ mod kv;
 mod probe;
 mod renew;
 mod session;
+mod sessions;
 mod store;
+mod sweep;
 #[cfg(feature = "zookeeper-tls")]
 mod tls;
 mod url;

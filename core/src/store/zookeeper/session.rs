@@ -1,14 +1,11 @@
 //! Sessions, which own a client's ephemeral nodes.
 //!
-//! A session's timeout is fixed, so locks share a session if their ttls round up to the same second.
 //! `zookeeper-client` pings a session for as long as it is open. A session is therefore closed once
 //! it has been unused for its timeout, which is after the deadlines of all its leases.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use zookeeper_client as zk;
 
 use super::connection::Connection;
@@ -18,15 +15,9 @@ use super::store::ZooKeeperStore;
 use crate::options::{DEFAULT_TTL, REQUEST_TIMEOUT, lock_delay};
 use crate::runtime::{run_unless, timeout_at};
 use crate::store::LeaseRef;
-use crate::store::session::{Task, spawn_shared};
+use crate::store::session::spawn_shared;
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, LostReason, Result};
-
-/// The protocol has 31 bits for the timeout in milliseconds.
-const MAX_TIMEOUT_SECONDS: u64 = i32::MAX as u64 / 1000;
-
-/// The sessions by their requested timeout in seconds, or `None` once the store is closed.
-pub(super) type Sessions = Mutex<Option<HashMap<u64, Task<Arc<Session>>>>>;
 
 /// One ZooKeeper session.
 pub(super) struct Session {
@@ -83,7 +74,12 @@ impl Session {
         self.expires_at().since(sent).min(self.ttl)
     }
 
-    fn timeout(&self) -> Duration {
+    /// Unlike [`connection`](Self::connection), this does not count as a use.
+    pub(super) fn is_open(&self) -> bool {
+        lock(&self.state).connection.as_ref().is_some_and(|it| !it.client.state().is_terminated())
+    }
+
+    pub(super) fn timeout(&self) -> Duration {
         self.ttl + REPORT_LAG
     }
 
@@ -130,7 +126,7 @@ impl Session {
     }
 }
 
-fn timeout_seconds(ttl: Duration) -> u64 {
+pub(super) fn timeout_seconds(ttl: Duration) -> u64 {
     let timeout = ttl + REPORT_LAG;
     timeout.as_secs() + u64::from(timeout.subsec_nanos() > 0)
 }
@@ -138,7 +134,8 @@ fn timeout_seconds(ttl: Duration) -> u64 {
 impl ZooKeeperStore {
     /// Returns a session that was requested to last for `ttl`.
     pub(super) async fn session_for(&self, ttl: Duration) -> Result<Arc<Session>> {
-        let session = self.shared_session(timeout_seconds(ttl).min(MAX_TIMEOUT_SECONDS))?;
+        let open = |timeout| spawn_shared(self.open_session(timeout), |task| self.env.spawn(task));
+        let session = self.sessions.get_or_open(timeout_seconds(ttl), open)?;
         let session = timeout_at(&self.env, self.env.now() + REQUEST_TIMEOUT, session).await;
         session.ok_or_else(|| unavailable(&self.url, "did not respond"))?
     }
@@ -147,23 +144,6 @@ impl ZooKeeperStore {
     pub(super) async fn connection(&self) -> Result<Connection> {
         let session = self.session_for(DEFAULT_TTL + lock_delay(DEFAULT_TTL)).await?;
         session.connection().ok_or_else(|| unavailable(&self.url, "ended the session"))
-    }
-
-    fn shared_session(&self, seconds: u64) -> Result<Task<Arc<Session>>> {
-        let mut sessions = lock(&self.sessions);
-        let sessions = sessions.as_mut().ok_or_else(Error::closed)?;
-        // The task may have completed after its callers had given up.
-        let is_usable = |task: &&Task<Arc<Session>>| {
-            let result = (*task).clone().now_or_never();
-            result.is_none_or(|result| result.is_ok_and(|session| session.connection().is_some()))
-        };
-        if let Some(task) = sessions.get(&seconds).filter(is_usable) {
-            return Ok(task.clone());
-        }
-        let open = self.open_session(Duration::from_secs(seconds));
-        let task = spawn_shared(open, |task| self.env.spawn(task));
-        sessions.insert(seconds, task.clone());
-        Ok(task)
     }
 
     /// Creates a session, and a task that keeps it open and then reports the loss of its leases.

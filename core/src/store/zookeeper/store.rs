@@ -1,6 +1,5 @@
 //! The [`Store`] implementation for ZooKeeper.
 
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::{join_all, try_join_all};
@@ -9,16 +8,17 @@ use super::ZooKeeperUrl;
 use super::attempts::Attempt;
 use super::connection::ensure_reactor_usable;
 use super::kv::KvState;
-use super::session::Sessions;
+use super::sessions::Sessions;
+use super::sweep::Sweeper;
 use crate::store::listing::Listing;
 use crate::store::session::{Attempts, try_each};
 use crate::store::{
-    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
-    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TransferRequest, TryAcquire,
-    Wait, WaitForGraph,
+    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding,
+    ForceReleaseOptions, ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo,
+    ReleaseResponse, RenewResponse, Store, StoreListener, SupportedModes, TokenSource,
+    TransferRequest, TryAcquire, Wait, WaitForGraph,
 };
-use crate::sys::{BoxFuture, Env, lock};
+use crate::sys::{BoxFuture, Env};
 use crate::{Error, ErrorKind, Name, Result};
 
 /// One client's access to the locks of a ZooKeeper ensemble.
@@ -28,6 +28,7 @@ pub(in crate::store) struct ZooKeeperStore {
     pub(super) sessions: Sessions,
     pub(super) attempts: Arc<Attempts<Attempt>>,
     pub(super) kv: KvState,
+    pub(super) sweeper: Sweeper,
     pub(super) listing: Listing,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
     pub(super) availability: Availability,
@@ -36,7 +37,7 @@ pub(in crate::store) struct ZooKeeperStore {
 
 impl ZooKeeperStore {
     /// Creates a store that connects on first use.
-    pub(in crate::store) fn new(url: &ZooKeeperUrl, env: &Env) -> Result<Self> {
+    pub(in crate::store) fn new(url: &ZooKeeperUrl, env: &Env) -> Result<Arc<Self>> {
         ensure_reactor_usable()?;
         if url.tls.is_some() && !cfg!(feature = "zookeeper-tls") {
             let message = "this build has no TLS for ZooKeeper: enable the feature `zookeeper-tls`";
@@ -75,17 +76,18 @@ impl ZooKeeperStore {
                 clock_step: true,
             },
         };
-        Ok(Self {
+        Ok(Arc::new_cyclic(|store| Self {
             env: env.clone(),
             url: Arc::new(url.clone()),
-            sessions: Sessions::new(Some(HashMap::new())),
+            sessions: Sessions::new(),
             attempts: Arc::default(),
             kv: KvState::default(),
+            sweeper: Sweeper::new(Weak::clone(store)),
             listing: Listing::default(),
             listener: OnceLock::new(),
             availability: Availability::new(env.clone()),
             capabilities,
-        })
+        }))
     }
 }
 
@@ -178,14 +180,15 @@ impl Store for ZooKeeperStore {
         Box::pin(async { self.connection().await?.barrier().await })
     }
 
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.run_checks(findings))
+    }
+
     fn close(&self) -> BoxFuture<'_, ()> {
-        let sessions = lock(&self.sessions).take().unwrap_or_default();
+        let sessions = self.sessions.close();
         // A lease that was left to expire keeps its session, until that has been unused for its timeout.
         if self.attempts.is_empty() {
-            sessions
-                .values()
-                .filter_map(|task| task.peek()?.as_ref().ok())
-                .for_each(|it| it.close());
+            sessions.iter().for_each(|session| session.close());
         }
         Box::pin(std::future::ready(()))
     }

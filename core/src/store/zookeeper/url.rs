@@ -8,8 +8,9 @@ use url::Url;
 
 use super::ZooKeeperStore;
 use crate::Result;
+use crate::store::login::Login;
 use crate::store::url::{
-    PATH_ESCAPES, both_or_neither, endpoint, hidden_credentials, login, parameters, split_hosts,
+    PATH_ESCAPES, both_or_neither, endpoint, hidden_credentials, parameters, split_hosts,
     write_query,
 };
 use crate::store::{OpenContext, ParsedUrl, Store, TlsOptions};
@@ -23,7 +24,7 @@ pub(in crate::store) struct ZooKeeperUrl {
     /// The servers, each as `host:port`.
     pub(super) endpoints: Vec<String>,
     /// The user and the password of the `digest` scheme.
-    pub(super) credentials: Option<(String, String)>,
+    pub(super) credentials: Option<Login>,
     /// The parent of all locks, without a trailing slash. It is empty for the root.
     pub(super) path: String,
     /// Whether only the creator's identities may access new nodes: `?acl=creator` or `?acl=open`.
@@ -49,9 +50,9 @@ impl ZooKeeperUrl {
     pub(in crate::store) fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(text)?;
         let url = &urls[0];
-        let credentials = login(url, STORE)?;
-        let [acl, dialect, ca, cert, key] =
-            parameters(url, STORE, ["acl", "dialect", "ca", "cert", "key"])?;
+        let [acl, dialect, ca, cert, key, password_file] =
+            parameters(url, STORE, ["acl", "dialect", "ca", "cert", "key", "password_file"])?;
+        let credentials = Login::parse(url, STORE, password_file)?;
         let creator_acl = match acl.as_deref() {
             None => credentials.is_some(),
             Some("creator") => true,
@@ -75,7 +76,7 @@ impl ZooKeeperUrl {
 
 impl ParsedUrl for ZooKeeperUrl {
     fn open(&self, context: &OpenContext) -> Result<Arc<dyn Store>> {
-        Ok(Arc::new(ZooKeeperStore::new(self, &context.env)?))
+        Ok(ZooKeeperStore::new(self, &context.env)?)
     }
 }
 
@@ -113,6 +114,7 @@ impl fmt::Display for ZooKeeperUrl {
         let own = [
             ("acl", (self.creator_acl != self.credentials.is_some()).then_some(acl)),
             ("dialect", (self.dialect == ZooKeeperDialect::Kazoo).then_some("kazoo")),
+            ("password_file", self.credentials.as_ref().and_then(Login::password_file)),
         ];
         write_query(f, own.into_iter().chain(self.tls.iter().flat_map(TlsOptions::files)))
     }
@@ -127,7 +129,8 @@ mod tests {
         let query = "?acl=open&dialect=kazoo&ca=a&cert=c&key=k";
         let text = format!("zookeeper://us%40er:p,w@a,b:1,[::1]:2/my%20app/locks/{query}");
         let url = super::ZooKeeperUrl::parse(&text).unwrap();
-        assert_eq!(url.credentials, Some(("us@er".to_owned(), "p,w".to_owned())));
+        let login = url.credentials.as_ref().unwrap();
+        assert_eq!((&*login.user, &*login.password().unwrap()), ("us@er", "p,w"));
         assert_eq!(url.path, "/my app/locks");
         let shown = format!("zookeeper://***@a:2181,b:1,[::1]:2/my%20app/locks{query}");
         assert_eq!(url.to_string(), shown);

@@ -90,6 +90,18 @@ fn a_user_needs_only_its_prefix(cluster: &EtcdCluster) {
     });
     block_on(client.ping()).expect("permitted");
     block_on(client.count_down_latch("latch", 1).count_down(1)).expect("permitted");
+
+    let dir = leasehold_testkit::tempdir("password").expect("a directory");
+    let file = dir.path().join("password");
+    std::fs::write(&file, "canary\n").expect("a file");
+    let client = connect(&format!("{}&password_file={}", url("app@", "app/"), file.display()));
+    block_on(acquire(&client, "before", LONG).release());
+    std::fs::write(&file, "rotated\n").expect("a file");
+    for command in ["user delete app", "user add app:rotated", "user grant-role app locks"] {
+        let command = format!("--user=root:root {command}");
+        cluster.etcdctl(&command.split(' ').collect::<Vec<_>>());
+    }
+    assert!(acquire(&client, "after", LONG).is_held());
 }
 
 fn close_ends_sessions_and_connections(cluster: &EtcdCluster) {

@@ -1,12 +1,12 @@
 //! The checks of etcd.
 
-use leasehold::Finding;
+use leasehold::{Finding, block_on};
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup, on_own_etcd};
 use leasehold_testkit::suite::Test;
 use leasehold_testkit::tier::Tier;
 
 use crate::doctor::{assert_matches, diagnose};
-use crate::support::{connect, eventually};
+use crate::support::{TTL, acquire, connect, eventually};
 
 const SINGLE: &str = "warning TOO_FEW_MEMBERS: members (1)";
 
@@ -17,6 +17,7 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         trial("each_endpoint_is_checked", EtcdSetup::Replicated, each_endpoint_is_checked),
         trial("alarm_is_found", EtcdSetup::SmallQuota, alarm_is_found),
+        trial("missing_compaction_is_found", EtcdSetup::Single, missing_compaction_is_found),
         trial("write_permission_is_checked", EtcdSetup::Single, write_permission_is_checked),
     ]
 }
@@ -51,6 +52,16 @@ fn alarm_is_found(cluster: &EtcdCluster) {
     });
     let expected = ["error ALARM: NOSPACE", "error STORE_FAILED: space exceeded", SINGLE];
     assert_matches(&findings(&cluster.url()), &expected);
+}
+
+fn missing_compaction_is_found(cluster: &EtcdCluster) {
+    let client = connect(&cluster.url());
+    for _ in 0..500 {
+        block_on(acquire(&client, "x", TTL).release());
+    }
+    assert_matches(&findings(&cluster.url()), &[SINGLE, "warning NO_COMPACTION: revisions"]);
+    cluster.etcdctl(&["compaction", "500"]);
+    assert_matches(&findings(&cluster.url()), &[SINGLE]);
 }
 
 fn write_permission_is_checked(cluster: &EtcdCluster) {

@@ -52,6 +52,14 @@ pub(super) fn documented_acl_is_sufficient(nodes: &Redlock) {
     assert!(matches!(result, Ok(ForceReleaseResult::Released { .. })), "{result:?}");
     assert_eq!(block_on(lease.lost()), LostReason::Revoked);
     assert_eq!(block_on(acquire(&client, "x", TTL).release()), ReleaseStatus::Released);
+
+    let denied = || {
+        let findings = block_on(client.diagnose()).expect("findings").into_iter();
+        Vec::from_iter(findings.filter(|it| it.code == "MISSING_PERMISSION").map(|it| it.message))
+    };
+    assert_eq!(denied(), [""; 0]);
+    nodes.0[1].admin(&["ACL", "SETUSER", "locks", "-zadd"]);
+    assert_eq!(denied(), [format!("{}: the user may not run ZADD", nodes.0[1].address())]);
 }
 
 /// Each test server has a CA of its own.

@@ -104,7 +104,7 @@ fn leave_mariadb(primary: &SqlServer) {
     let url = url_of([primary, &successor]);
     let client = connect(&url);
     let shedlock = connect(&format!("{url}?dialect=shedlock"));
-    block_on(shedlock.ping()).expect("the table is created");
+    block_on(acquire(&shedlock, "creates the table", TTL).release());
     assert_slow_request_stays(primary, &client);
 
     block_commits(primary);
@@ -138,7 +138,7 @@ fn unreplicated_commit_fails(server: &SqlServer) {
 
 /// A backend that waits for a standby does not notice that its client has closed the connection.
 fn stalled_commits(server: &SqlServer) {
-    let client = connect(&format!("{}?max_connections=2", server.url()));
+    let client = connect(&format!("{}?max_connections=4", server.url()));
     block_on(acquire(&client, "creates the tables", TTL).release());
     block_commits(server);
     let wait = 3 * leasehold::internal::REQUEST_TIMEOUT + TTL / 10;
@@ -146,7 +146,7 @@ fn stalled_commits(server: &SqlServer) {
     assert!(block_on(futures_util::future::join_all(calls)).iter().all(Result::is_err));
     let mut admin = server.connect();
     let stalled = admin.run("SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'");
-    assert!(stalled.len() <= 4, "{} backends wait", stalled.len());
+    assert!(stalled.len() <= 2, "{} backends wait", stalled.len());
     admin.run("ALTER SYSTEM RESET synchronous_standby_names");
     admin.run("SELECT pg_reload_conf()");
     block_on(acquire(&client, "afterwards", TTL).release());

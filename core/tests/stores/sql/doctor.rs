@@ -5,8 +5,9 @@ use leasehold_testkit::server::{Pgbouncer, SqlKind, SqlServer};
 use leasehold_testkit::suite::{Test, completion};
 use leasehold_testkit::tier::Tier;
 
+use super::parse;
 use crate::doctor::{assert_findings, assert_skew_is_found};
-use crate::support::{connect, eventually};
+use crate::support::eventually;
 
 const DURABLE_MYSQL: &[&str] =
     &["--innodb-flush-log-at-trx-commit=1", "--log-bin=binlog", "--sync-binlog=1", "--server-id=7"];
@@ -42,7 +43,7 @@ fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> St
     // The tables are still missing, although the first user may create them.
     assert_app(&missing("error").each_ref().map(String::as_str));
 
-    block_on(connect(&url).ping()).expect("the tables are created");
+    block_on(parse(&url).create_tables()).expect("the tables are created");
     admin.run(&format!("GRANT SELECT, UPDATE ON leasehold_locks TO {role}"));
     admin.run(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON leasehold_waiters TO {role}"));
     admin.run(&format!("GRANT SELECT, INSERT, DELETE ON leasehold_kv TO {role}"));
@@ -77,6 +78,12 @@ fn postgres(server: &SqlServer) {
     assert_findings(&app, &["warning NOT_DURABLE: leasehold_kv is unlogged"]);
     server.connect().run("ALTER TABLE leasehold_kv SET LOGGED");
 
+    let shedlock = format!("{}?dialect=shedlock", server.url());
+    block_on(parse(&shedlock).create_tables()).expect("the table is created");
+    assert_findings(&shedlock, &[]);
+    server.connect().run("ALTER TABLE shedlock ALTER lock_until TYPE TIMESTAMPTZ");
+    assert_findings(&shedlock, &["warning TIME_ZONE: has a time zone"]);
+
     let (standby, mut admin) = (server.start_standby(), server.connect());
     let state = "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'";
     eventually("the standby is connected", || admin.run(state) == ["async"]);
@@ -102,6 +109,8 @@ fn mysql(server: &SqlServer) {
     admin.run("ALTER TABLE leasehold_kv ENGINE = InnoDB");
     admin.run("SET GLOBAL innodb_flush_log_at_trx_commit = 1, GLOBAL sync_binlog = 1");
 
+    shedlock_times(server);
+
     if server.kind() == SqlKind::MariaDb {
         let (replica, port) = (SqlServer::start(server.kind()).expect("a replica"), server.port());
         replica.connect().run(&format!(
@@ -117,11 +126,32 @@ fn mysql(server: &SqlServer) {
     assert_findings(&url, &["error READ_ONLY: is read-only"]);
 }
 
+fn shedlock_times(server: &SqlServer) {
+    let (url, mut admin) = (format!("{}?dialect=shedlock", server.url()), server.connect());
+    let alter = |column: &str| format!("ALTER TABLE shedlock MODIFY lock_until {column} NOT NULL");
+    block_on(parse(&url).create_tables()).expect("the table is created");
+    admin.run(&alter("DATETIME"));
+    assert_findings(&url, &["warning TIME_PRECISION: milliseconds"]);
+    admin.run(&alter("TIMESTAMP(3)"));
+    assert_findings(&url, &[]);
+    // A zone whose clocks go forward in two months.
+    admin.run(
+        "INSERT INTO mysql.time_zone VALUES (1, 'N'); \
+         INSERT INTO mysql.time_zone_name VALUES ('Seasons', 1); \
+         INSERT INTO mysql.time_zone_transition_type VALUES (1, 0, 0, 0, 'W'), (1, 1, 3600, 1, 'S'); \
+         INSERT INTO mysql.time_zone_transition VALUES (1, UNIX_TIMESTAMP() + 5000000, 1); \
+         SET GLOBAL time_zone = 'Seasons'",
+    );
+    assert_findings(&url, &["warning TIME_ZONE: daylight saving"]);
+    admin.run(&alter("DATETIME(3)"));
+    assert_findings(&url, &[]);
+}
+
 fn dropped_notifications_are_found() -> Result<(), String> {
     let server = SqlServer::start(SqlKind::Postgres)?;
     let pooler = Pgbouncer::start(&server)?;
     let url = format!("postgres://leasehold@127.0.0.1:{}/leasehold", pooler.port());
-    block_on(connect(&url).ping()).expect("the tables are created");
+    block_on(parse(&url).create_tables()).expect("the tables are created");
     let unsynced = "warning NOT_DURABLE: fsync is off";
     assert_findings(&url, &[unsynced, "info NO_NOTIFICATIONS: pooler"]);
     assert_findings(&format!("{url}?listen=no"), &[unsynced]);

@@ -218,7 +218,7 @@ fn rejected_merged_release_hides_no_loss(server: &SqlServer) {
     if server.kind() != SqlKind::Postgres {
         return;
     }
-    let client = connect(&format!("{}?table_prefix=rejected_&max_connections=2", server.url()));
+    let client = connect(&format!("{}?table_prefix=rejected_&max_connections=3", server.url()));
     let names = (0..8).map(|index| format!("held {index}")).chain(["lost", "bad"].map(Into::into));
     let leases: Vec<_> = names.map(|name| acquire(&client, &name, 10 * TTL)).collect();
     block_on(client.force_release("lost", &ForceReleaseOptions::default())).expect("a response");

@@ -6,6 +6,7 @@ mod doctor;
 mod failover;
 mod libpq;
 mod load;
+mod neighbour;
 mod pooler;
 mod search_path;
 mod shedlock;
@@ -24,14 +25,19 @@ pub(crate) fn tests() -> Vec<Test> {
     for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
         let server = Shared::new(kind.name(), move || SqlServer::start_with_tls(kind));
         tests.push(shedlock::test(kind, server.clone()));
-        let mut cases = [connecting::CASES, transactions::CASES, load::CASES].concat();
+        let mut cases =
+            [connecting::CASES, transactions::CASES, load::CASES, neighbour::CASES].concat();
         if kind == SqlKind::Postgres {
             cases.extend(search_path::CASES.iter().chain(libpq::CASES));
             tests.push(pooler::test(server.clone()));
         }
         tests.extend(suite::tests(Tier::Rest, kind.name(), &cases, move |case| server.run(case)));
     }
-    tests.extend([failover::tests(), deposed::tests(), doctor::tests()].into_iter().flatten());
+    tests.extend(
+        [failover::tests(), deposed::tests(), doctor::tests(), neighbour::tests()]
+            .into_iter()
+            .flatten(),
+    );
     tests
 }
 

@@ -26,7 +26,7 @@ pub(super) fn test(kind: SqlKind, server: Shared<SqlServer>) -> Test {
 fn run_cases(server: &SqlServer) {
     let url = format!("{}?dialect=shedlock", server.url());
     let client = connect(&url);
-    block_on(client.ping()).expect("the table is created");
+    block_on(super::parse(&url).create_tables()).expect("the table is created");
     let findings = block_on(client.diagnose()).expect("findings");
     assert!(findings.iter().all(|it| it.severity != Severity::Error), "{findings:?}");
     let mut peer = SHEDLOCK.start(&server.url()).expect("the peer starts");

@@ -16,6 +16,12 @@ pub(super) fn minimal_acl_allows_everything_and_keeps_others_out(servers: &ZooKe
     block_on(admin.create("/private", &[], &options)).expect("created");
     let url = |user: &str| format!("zookeeper://{user}{}/private", servers.addresses()[0]);
 
+    let dir = leasehold_testkit::tempdir("password").expect("a directory");
+    let file = dir.path().join("password");
+    std::fs::write(&file, "secret\n").expect("a file");
+    let from_file = connect(&format!("{}?password_file={}", url("app@"), file.display()));
+    block_on(acquire(&from_file, "x", TTL).release());
+
     let client = connect(&url("app:secret@"));
     let lease = acquire(&client, "x", TTL);
     block_on(lease.extend(TTL)).expect("renewed");
@@ -61,9 +67,9 @@ pub(super) fn tls_verifies_both_sides(servers: &ZooKeeperEnsemble) {
     // On a loaded machine, a request can time out before the connect has failed.
     for (url, hint) in [
         (servers.url_with(&secure), "add ca="),
-        (format!("{}?ca={ca}", servers.url_with(&secure)), "cert= and key="),
+        (format!("{}?ca={ca}", servers.url_with(&secure)), "key"),
         (url(&secure, &cert), "check the certificates"),
-        (url(&secure.replace("127.0.0.1", "localhost"), &ca), "check the certificates"),
+        (url(&secure.replace("127.0.0.1", "localhost"), &ca), "for another host"),
         (url(&plain, &ca), "the port uses TLS"),
     ] {
         let client = connect(&url);

@@ -1,6 +1,7 @@
 //! ZooKeeper. The shared suites cover its lock modes, key-value API and wait-for graph.
 
 mod connecting;
+mod doctor;
 mod faults;
 mod interop;
 mod pauses;
@@ -21,6 +22,7 @@ type Case = suite::Case<fn(&ZooKeeperEnsemble)>;
 const ON_SINGLE: &[Case] = cases![
     connecting::minimal_acl_allows_everything_and_keeps_others_out,
     connecting::unusable_tls_options_are_reported,
+    doctor::permissions_are_checked_without_a_write,
     faults::lost_create_response_leaves_one_node,
     faults::cancelled_attempt_without_a_response_leaves_no_node,
     faults::waiter_reports_an_outage_instead_of_a_busy_lock,
@@ -30,14 +32,19 @@ const ON_SINGLE: &[Case] = cases![
     pauses::hand_off_after_a_pause_waits_for_a_report,
     pauses::manual_extension_after_a_pause_waits_for_a_report,
     sessions::locks_share_a_session_that_outlives_an_expired_lease,
+    sessions::many_ttls_share_few_sessions,
     sessions::renewals_make_up_for_a_capped_session_timeout,
     sessions::unsupported_operations_are_rejected,
     sessions::deadlock_has_one_victim,
     sessions::concurrent_count_downs_are_all_counted,
     sessions::expired_entry_is_replaced_without_ttl_nodes,
+    sessions::expired_entry_is_swept_without_ttl_nodes,
 ];
-const ON_REPLICATED: &[Case] =
-    cases![faults::late_create_on_the_old_server_is_rejected, sessions::expired_entry_is_deleted];
+const ON_REPLICATED: &[Case] = cases![
+    faults::late_create_on_the_old_server_is_rejected,
+    sessions::expired_entry_is_deleted,
+    doctor::each_server_is_checked
+];
 const DISRUPTIVE: &[Case] = cases![faults::leases_survive_a_killed_leader_but_not_a_lost_quorum];
 
 pub(crate) fn tests() -> Vec<Test> {

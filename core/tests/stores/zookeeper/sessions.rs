@@ -28,6 +28,20 @@ pub(super) fn locks_share_a_session_that_outlives_an_expired_lease(servers: &Zoo
     assert!(!fixed.is_held() && renewed.is_held());
 }
 
+pub(super) fn many_ttls_share_few_sessions(servers: &ZooKeeperEnsemble) {
+    let (url, proxies) = servers.behind_proxies();
+    let client = connect(&url);
+    for seconds in 10..150 {
+        let ttl = Duration::from_secs(seconds);
+        let lease = acquire(&client, "many ttls", ttl);
+        assert!(lease.remaining() <= ttl);
+        block_on(lease.release());
+    }
+    // Three exact timeouts, and then 32, 64 and the servers' 70 s.
+    eventually("few sessions are open", || proxies[0].stats().open() <= 6);
+    assert!(proxies[0].stats().connections.len() < 20);
+}
+
 pub(super) fn renewals_make_up_for_a_capped_session_timeout(servers: &ZooKeeperEnsemble) {
     let client = connect(&servers.url());
     let lease = acquire(&client, "capped", LONG_TTL);
@@ -107,6 +121,14 @@ pub(super) fn expired_entry_is_replaced_without_ttl_nodes(servers: &ZooKeeperEns
     let kv = store.kv().expect("a key-value API");
     assert!(block_on(kv.compare_and_set(&name, 0, b"new", None)).expect("a response").0);
     assert_eq!(block_on(kv.get(&name)).expect("a response").expect("an entry").value, b"new");
+}
+
+pub(super) fn expired_entry_is_swept_without_ttl_nodes(servers: &ZooKeeperEnsemble) {
+    let _store = expire_entry(servers, &Name::new("swept").expect("a name"));
+    let raw = raw_client(servers);
+    eventually("the client deletes the entry", || {
+        block_on(raw.check_stat("/locks/leasehold:kv/swept")).is_ok_and(|stat| stat.is_none())
+    });
 }
 
 pub(super) fn expired_entry_is_deleted(servers: &ZooKeeperEnsemble) {

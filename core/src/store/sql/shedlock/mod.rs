@@ -4,6 +4,7 @@
 //! waiters poll, and there are no fencing tokens, shared modes or tombstones. Rows are never deleted,
 //! because ShedLock remembers which ones exist.
 
+pub(super) mod diagnose;
 mod row;
 mod statements;
 mod store;

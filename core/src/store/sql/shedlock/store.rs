@@ -64,7 +64,8 @@ impl ShedLockStore {
         let sql = &self.connector.sql;
         if self.found_table.get().is_none()
             && let Some(lookup) = lookup_sql(&sql.url)
-            && let Some(table) = only_candidate(&sql.url, pool.query(lookup).await?.value)?
+            && let Some(table) =
+                only_candidate(&sql.url, pool.read(Urgency::Normal, lookup).await?)?
         {
             let _ = self.found_table.set(table);
         }
@@ -77,6 +78,10 @@ impl ShedLockStore {
 
     async fn query(&self, sql: String) -> Result<Vec<ShedLockRow>> {
         ShedLockRow::parse_all(self.requests.query(sql).await?.value)
+    }
+
+    async fn read(&self, sql: String) -> Result<Vec<ShedLockRow>> {
+        ShedLockRow::parse_all(self.requests.read(Urgency::Normal, sql).await?)
     }
 
     /// Runs `statements`, if there are any, after this client's earlier acquires of `name`.
@@ -156,7 +161,7 @@ impl ShedLockStore {
 
     /// Filters and sorts here, because the column's collation may differ from the order of names.
     async fn list(&self, prefix: &str, after: Option<&Name>, limit: u32) -> Result<Vec<LockInfo>> {
-        let mut rows = self.query(self.sql().await?.read_held()).await?;
+        let mut rows = self.read(self.sql().await?.read_held()).await?;
         let after = after.map_or("", Name::as_str);
         rows.retain(|row| row.name.starts_with(prefix) && row.name.as_str() > after);
         rows.sort_by(|a, b| a.name.cmp(&b.name));
@@ -227,7 +232,7 @@ impl QueueBackend for ShedLockStore {
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         match query {
             InspectQuery::Name(name) => Box::pin(async move {
-                let row = self.query(self.sql().await?.read(name)).await?.pop();
+                let row = self.read(self.sql().await?.read(name)).await?.pop();
                 Ok(vec![ShedLockRow::snapshot(name, row)])
             }),
             InspectQuery::Prefix { prefix, after, limit } => {
@@ -244,6 +249,10 @@ impl QueueBackend for ShedLockStore {
         Box::pin(async move {
             if options.fencing_token.is_some() {
                 return Err(self.capabilities.unsupported("fencing tokens", name));
+            }
+            // A transaction would create the table, with an operator as its owner.
+            if self.read(self.sql().await?.read(name)).await?.is_empty() {
+                return Ok(ForceReleaseResult::NotHeld);
             }
             let rows = self.query(self.sql().await?.force_release(name, options.foreign)).await?;
             match rows.into_iter().next().filter(ShedLockRow::is_held) {
@@ -268,7 +277,7 @@ impl QueueBackend for ShedLockStore {
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async { self.query(self.sql().await?.ping()).await.map(drop) })
+        Box::pin(async { self.read(self.sql().await?.ping()).await.map(drop) })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {

@@ -1,24 +1,36 @@
 //! The URL of a database: `postgres://user:password@host[:port][,host…]/database[?parameters]`, and
-//! likewise `postgresql://`, `mysql://` and `mariadb://`.
+//! likewise `mysql://` and the forms that frameworks use.
+
+mod foreign;
+mod libpq;
+mod search_path;
+mod target;
+mod tls;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
-use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use url::Url;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use self::libpq::LibpqEnvironment;
+pub(super) use self::target::is_socket;
+use self::target::{Target, needs_database};
+use self::tls::{TlsMode, TlsParameters};
+use super::SqlStore;
+use super::budget::{ConnectionBudget, DEFAULT_MAX_CONNECTIONS, MIN_CONNECTIONS};
 use super::connector::Connector;
-use super::libpq::LibpqEnvironment;
 use super::shedlock::ShedLockStore;
-use super::tls_parameters::{TlsMode, TlsParameters};
-use super::{SqlStore, search_path};
 use crate::Result;
 use crate::name::quote_truncated;
+use crate::store::database_scheme::DatabaseScheme;
 use crate::store::queue::{QueueBackend, QueueStore};
-use crate::store::url::{credentials, invalid, redacted, split_hosts, write_query};
+use crate::store::url::{invalid, redacted, write_query};
 use crate::store::{OpenContext, ParsedUrl, Store, TlsOptions};
 
-const DEFAULT_MAX_CONNECTIONS: usize = 4;
+/// Shorter than the time after which NAT gateways and load balancers commonly drop a connection.
+const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-');
 /// Leaves room for the suffixes within PostgreSQL's limit of 63 bytes.
 const MAX_PREFIX_LEN: usize = 40;
 const MAX_SCHEMA_LEN: usize = 63;
@@ -51,7 +63,7 @@ impl SqlDialect {
 pub struct SqlUrl {
     /// The kind of server.
     pub(crate) dialect: SqlDialect,
-    /// The hosts and ports. The first one that accepts writes is used.
+    /// The hosts or socket paths, and their ports. The first one that accepts writes is used.
     pub(crate) hosts: Vec<(String, u16)>,
     /// The user.
     pub(crate) user: String,
@@ -74,8 +86,12 @@ pub struct SqlUrl {
     pub(crate) tls: Option<TlsOptions>,
     /// Whether a server that does not offer TLS is rejected.
     pub(crate) require_tls: bool,
-    /// The most connections for requests other than renewals: `?max_connections=`. Default 4.
-    pub(crate) max_connections: usize,
+    /// How `?max_connections=` is divided.
+    pub(crate) connections: ConnectionBudget,
+    /// The time for connecting to one host: `?connect_timeout=`.
+    pub(crate) connect_timeout: Option<Duration>,
+    /// How long an unused connection stays open: `?idle_timeout=`.
+    pub(crate) idle_timeout: Duration,
     /// Whether to try PostgreSQL's `LISTEN`. It is turned off by `?listen=no`.
     pub(crate) listen: bool,
     /// The name that PostgreSQL shows for the connections: `?application_name=`.
@@ -84,68 +100,79 @@ pub struct SqlUrl {
     pub(crate) options: Option<String>,
     /// Whether SCRAM authentication is bound to the TLS connection: `?channel_binding=`.
     pub(crate) channel_binding: Option<String>,
-    /// The query string, which contains no secrets.
+    /// The parameters that have an effect, by leasehold's names. They contain no secrets.
     parameters: Vec<(String, String)>,
 }
 
 impl SqlUrl {
     /// Parses a URL whose scheme is one of PostgreSQL's or MySQL's.
     pub(in crate::store) fn parse(text: &str) -> Result<Self> {
-        let urls = split_hosts(text)?;
-        if text.starts_with("postgres") {
-            Self::with_environment(SqlDialect::Postgres, &urls, &LibpqEnvironment::of_process())
-        } else {
-            Self::with_environment(SqlDialect::Mysql, &urls, &LibpqEnvironment::default())
+        let scheme = DatabaseScheme::parse(text);
+        let scheme = scheme.ok_or_else(|| invalid("database", "has no host"))?;
+        match scheme.store {
+            "postgres" => Self::with_environment(&scheme, &LibpqEnvironment::of_process()),
+            _ => Self::with_environment(&scheme, &LibpqEnvironment::default()),
         }
     }
 
-    pub(super) fn with_environment(
-        dialect: SqlDialect,
-        urls: &[Url],
+    fn with_environment(
+        scheme: &DatabaseScheme<'_>,
         environment: &LibpqEnvironment,
     ) -> Result<Self> {
-        let url = &urls[0];
-        let store = dialect.name();
-        let invalid = |problem: String| invalid(store, &problem);
-        let (user, password) = credentials(url, store)?;
-        let user = user
-            .or_else(|| environment.get("PGUSER"))
-            .ok_or_else(|| invalid(format!("has no user: write {store}://user@host/database")))?;
-        let database = percent_decode_str(url.path().trim_start_matches('/')).decode_utf8_lossy();
-        // After a mistyped `?`, the name would include the parameters, and any password with them.
-        if database.is_empty() || url.path().contains('=') || url.fragment().is_some() {
-            return Err(invalid(format!(
-                "must end with the database: write {store}://user@host/database"
-            )));
+        let invalid = |problem: String| invalid(scheme.store, &problem);
+        let (mut target, parameters) = Target::split(scheme)?;
+        let mut parameters = foreign::translate(scheme, &parameters).map_err(invalid)?;
+        let has_password = parameters.iter().any(|(name, _)| name == "password");
+        target.take(&mut parameters).map_err(invalid)?;
+        environment.check(target.hosts.iter().all(|(_, port)| port.is_some())).map_err(invalid)?;
+        let mut parsed = Self::with_defaults(scheme.store, target, environment).map_err(invalid)?;
+        parsed.parameters = parameters;
+        parsed.apply_parameters(environment, has_password).map_err(invalid)?;
+        Ok(parsed)
+    }
+
+    fn with_defaults(
+        store: &str,
+        target: Target,
+        environment: &LibpqEnvironment,
+    ) -> Result<Self, String> {
+        let Target { hosts, user, password, database } = target;
+        if hosts.is_empty() {
+            return Err("has no host: add one, or the path of a socket as host=".into());
         }
-        let default_port = if dialect == SqlDialect::Postgres { 5432 } else { 3306 };
-        let host = |url: &Url| {
-            let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-            (host.to_owned(), url.port().unwrap_or(default_port))
+        let user = user.filter(|user| !user.is_empty()).or_else(|| environment.get("PGUSER"));
+        let user =
+            user.ok_or_else(|| format!("has no user: write {store}://user@host/database"))?;
+        if database.is_empty() {
+            return Err(needs_database(store));
+        }
+        let (dialect, default_port) = match store {
+            "postgres" => (SqlDialect::Postgres, 5432),
+            _ => (SqlDialect::Mysql, 3306),
         };
-        let mut parsed = Self {
+        let with_port = |(host, port): (_, Option<u16>)| (host, port.unwrap_or(default_port));
+        Ok(Self {
             dialect,
-            hosts: urls.iter().map(host).collect(),
+            hosts: hosts.into_iter().map(with_port).collect(),
             user,
             password,
             password_file: None,
             passfile: environment.default_passfile(),
-            database: database.into_owned(),
+            database,
             schema: None,
             table_prefix: "leasehold_".to_owned(),
             shedlock_table: None,
             tls: None,
             require_tls: false,
-            max_connections: DEFAULT_MAX_CONNECTIONS,
+            connections: ConnectionBudget::of(DEFAULT_MAX_CONNECTIONS),
+            connect_timeout: None,
+            idle_timeout: DEFAULT_IDLE_TIMEOUT,
             listen: dialect == SqlDialect::Postgres,
             application_name: None,
             options: None,
             channel_binding: None,
-            parameters: url.query_pairs().into_owned().collect(),
-        };
-        environment.check(urls.iter().all(|url| url.port().is_some())).map_err(invalid)?;
-        parsed.apply_parameters(environment).map_err(invalid)?;
-        Ok(parsed)
+            parameters: Vec::new(),
+        })
     }
 
     /// Returns the value of a parameter in the URL itself.
@@ -154,7 +181,11 @@ impl SqlUrl {
     }
 
     /// Applies the environment's defaults, and then the URL's parameters, which override them.
-    fn apply_parameters(&mut self, environment: &LibpqEnvironment) -> Result<(), String> {
+    fn apply_parameters(
+        &mut self,
+        environment: &LibpqEnvironment,
+        has_password: bool,
+    ) -> Result<(), String> {
         if self.parameter("dialect") == Some("shedlock") {
             self.shedlock_table = Some("shedlock".to_owned());
             self.listen = false;
@@ -165,24 +196,33 @@ impl SqlUrl {
                 .map_err(|problem| format!("{problem} (it is set by {variable})"))?;
         }
         for (name, value) in self.parameters.clone() {
-            self.apply_parameter(&name, value, &mut tls)?;
+            if !self.apply_parameter(&name, value, &mut tls)? {
+                return Err(unknown_parameter(&name, has_password));
+            }
         }
         if self.schema.is_none() {
-            self.schema = self.schema_in_options()?;
+            self.schema = self.schema_in_search_path()?;
         }
         if self.password_file.is_none() && self.password.is_none() {
             self.password = environment.get("PGPASSWORD");
         }
         (self.tls, self.require_tls) = tls.resolve(environment)?;
+        if self.require_tls && self.hosts.iter().any(|(host, _)| is_socket(host)) {
+            return Err(
+                "requires TLS, which a Unix socket does not use: set sslmode=disable".into()
+            );
+        }
+        self.listen &= self.connections.listener;
         Ok(())
     }
 
+    /// Returns whether the parameter is known.
     fn apply_parameter(
         &mut self,
         name: &str,
         value: String,
         tls: &mut TlsParameters,
-    ) -> Result<(), String> {
+    ) -> Result<bool, String> {
         let postgres = self.dialect == SqlDialect::Postgres;
         let shedlock = self.shedlock_table.is_some();
         let invalid =
@@ -192,11 +232,16 @@ impl SqlUrl {
                 .filter(|value| is_identifier(value))
                 .ok_or_else(|| invalid("up to 40 lower-case letters, digits and underscores"))
         };
+        // As in other drivers, 0 stands for no setting.
+        let seconds = |value: &str| match value.parse::<u32>() {
+            Ok(seconds) => Ok((seconds > 0).then(|| Duration::from_secs(seconds.into()))),
+            Err(_) => Err(invalid("whole seconds")),
+        };
         match (name.replace('-', "_").as_str(), value.as_str()) {
-            ("sslmode" | "ssl_mode", _) => tls.mode = Some(TlsMode::parse(&value)?),
-            ("sslrootcert" | "ssl_ca", _) => tls.ca = Some(value),
-            ("sslcert" | "ssl_cert", _) => tls.cert = Some(value),
-            ("sslkey" | "ssl_key", _) => tls.key = Some(value),
+            ("sslmode", _) => tls.mode = Some(TlsMode::parse(&value)?),
+            ("sslrootcert", _) => tls.ca = Some(value),
+            ("sslcert", _) => tls.cert = Some(value),
+            ("sslkey", _) => tls.key = Some(value),
             ("password_file", _) if self.password.is_none() => self.password_file = Some(value),
             ("password_file", _) => return Err("has both a password and a password_file".into()),
             ("dialect", "shedlock") => {}
@@ -208,8 +253,12 @@ impl SqlUrl {
             }
             ("table_prefix", _) => self.table_prefix = identifier(value)?,
             ("max_connections", _) => {
-                let count = value.parse().ok().filter(|count| (1..=1000).contains(count));
-                self.max_connections = count.ok_or_else(|| invalid("1 to 1000"))?;
+                let total = value.parse().ok().filter(|it| (MIN_CONNECTIONS..=1000).contains(it));
+                self.connections = ConnectionBudget::of(total.ok_or_else(|| invalid("2 to 1000"))?);
+            }
+            ("connect_timeout", _) => self.connect_timeout = seconds(&value)?,
+            ("idle_timeout", _) => {
+                self.idle_timeout = seconds(&value)?.unwrap_or(DEFAULT_IDLE_TIMEOUT);
             }
             ("schema", _) if postgres && is_schema(&value) => self.schema = Some(value),
             ("schema", _) if postgres => {
@@ -217,8 +266,8 @@ impl SqlUrl {
                     "up to 63 letters, digits, '_' and '-', not starting with pg_",
                 ));
             }
-            ("listen", "yes") | ("pgbouncer", "false") if postgres => {}
-            ("listen", "no") | ("pgbouncer", "true") if postgres => self.listen = false,
+            ("listen", "yes") | ("search_path", _) if postgres => {}
+            ("listen", "no") if postgres => self.listen = false,
             ("listen", _) if postgres => return Err(invalid("yes or no")),
             ("channel_binding", "disable" | "prefer" | "require") if postgres => {
                 self.channel_binding = Some(value);
@@ -229,19 +278,16 @@ impl SqlUrl {
             ("passfile", _) if postgres => self.passfile = Some(value),
             ("application_name", _) if postgres => self.application_name = Some(value),
             ("options", _) if postgres => self.options = Some(value),
-            // Applications' URLs often have these. They cannot change how leasehold connects.
-            ("connect_timeout" | "target_session_attrs" | "charset", _) => {}
-            _ => {
-                let name = quote_truncated(&redacted(name));
-                return Err(format!("has the unknown parameter {name}; see docs/sql.md"));
-            }
+            _ => return Ok(false),
         }
-        Ok(())
+        Ok(true)
     }
 
-    /// Returns the schema in which the search path of the URL's `options` creates tables.
-    fn schema_in_options(&self) -> Result<Option<String>, String> {
-        let schemas = search_path::schemas(self.parameter("options").unwrap_or_default());
+    /// Returns the schema in which the URL's search path creates tables.
+    fn schema_in_search_path(&self) -> Result<Option<String>, String> {
+        let in_options = || search_path::in_options(self.parameter("options")?);
+        let path = self.parameter("search_path").map(str::to_owned).or_else(in_options);
+        let schemas = path.as_deref().map(search_path::schemas).unwrap_or_default();
         match &schemas[..] {
             [] => Ok(None),
             // ShedLock's table may be in any of them.
@@ -261,12 +307,22 @@ impl ParsedUrl for SqlUrl {
             Some(_) => Arc::new(ShedLockStore::new(connector)),
             None => Arc::new(SqlStore::on(connector)),
         };
-        Ok(Arc::new(QueueStore::new(backend, &context.env)))
+        let store = QueueStore::new(backend, &context.env);
+        store.availability().set_connect_timeout(self.connect_timeout.unwrap_or_default());
+        Ok(Arc::new(store))
     }
 
     fn accepts_credentials_provider(&self) -> bool {
         true
     }
+}
+
+/// After a password with an unescaped `&`, the name would be a part of that password.
+fn unknown_parameter(name: &str, has_password: bool) -> String {
+    if has_password {
+        return "has an unknown parameter (in a password, write & as %26); see docs/sql.md".into();
+    }
+    format!("has the unknown parameter {}; see docs/sql.md", quote_truncated(&redacted(name)))
 }
 
 /// Excludes `$user` and `pg_temp`, which differ between roles and sessions.
@@ -284,12 +340,12 @@ fn is_identifier(text: &str) -> bool {
 
 impl fmt::Display for SqlUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let host = |(host, port): &(String, u16)| match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
+        let host = |(host, port): &(String, u16)| match host {
+            _ if is_socket(host) => format!("{}:{port}", utf8_percent_encode(host, ESCAPED)),
+            _ if host.contains(':') => format!("[{host}]:{port}"),
+            _ => format!("{host}:{port}"),
         };
         let hosts = self.hosts.iter().map(host).collect::<Vec<_>>().join(",");
-        const ESCAPED: &percent_encoding::AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-');
         let database = utf8_percent_encode(&self.database, ESCAPED);
         write!(f, "{}://***@{hosts}/{database}", self.dialect.name())?;
         write_query(f, self.parameters.iter().map(|(name, value)| (name.as_str(), Some(value))))
@@ -303,90 +359,4 @@ impl fmt::Debug for SqlUrl {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::TlsVerify;
-    use crate::{ErrorKind, StoreUrl};
-
-    fn parse(text: &str) -> SqlUrl {
-        SqlUrl::parse(text).expect(text)
-    }
-
-    #[test]
-    fn parses_every_part() {
-        let url = parse("postgresql://us%40er:p,w@a,[::1]:2/my%20db?schema=ops&listen=no");
-        assert_eq!((&*url.user, url.password.as_deref()), ("us@er", Some("p,w")));
-        assert_eq!(url.hosts, [("a".to_owned(), 5432), ("::1".to_owned(), 2)]);
-        assert_eq!(
-            (&*url.database, url.schema.as_deref(), url.listen),
-            ("my db", Some("ops"), false)
-        );
-        assert_eq!(url.to_string(), "postgres://***@a:5432,[::1]:2/my%20db?schema=ops&listen=no");
-        assert_eq!(parse("mariadb://u@h/db").to_string(), "mysql://***@h:3306/db");
-        let url = parse("postgres://u@h/d?table=jobs&schema=ops&dialect=shedlock");
-        assert_eq!(url.table("locks"), "\"ops\".jobs");
-    }
-
-    #[test]
-    fn only_the_url_names_the_schema() {
-        for (query, schema) in [
-            ("", Some("public")),
-            ("options=-c%20jit%3Doff", Some("public")),
-            ("options=-c%20search_path%3DOps,public", Some("ops")),
-            ("options=-csearch_path=a%20--SEARCH-PATH=%22My-App%22,%5C%20b", Some("My-App")),
-            ("options=-csearch_path=$user&schema=ops", Some("ops")),
-            ("options=-csearch_path=$user,public", None),
-            ("options=-csearch_path=", None),
-            ("schema=pg_temp", None),
-        ] {
-            match SqlUrl::parse(&format!("postgres://u@h/d?{query}")) {
-                Ok(url) => assert_eq!(Some(url.schema_or_default()), schema),
-                other => assert!(schema.is_none() && format!("{other:?}").contains("schema")),
-            }
-        }
-    }
-
-    #[test]
-    fn tls_modes_follow_the_vendors_clients() {
-        for (text, required, verify) in [
-            ("postgres://u@h/d", false, Some(TlsVerify::None)),
-            ("postgres://u@h/d?sslmode=disable", false, None),
-            ("postgres://u@h/d?sslmode=require", true, Some(TlsVerify::None)),
-            ("postgres://u@h/d?sslmode=require&sslrootcert=ca", true, Some(TlsVerify::Ca)),
-            ("postgres://u@h/d?sslrootcert=system", true, Some(TlsVerify::Full)),
-            ("postgres://u@h/d?sslmode=verify-full", true, Some(TlsVerify::Full)),
-            ("mysql://u@h/d?ssl-ca=ca", true, Some(TlsVerify::Ca)),
-            ("mysql://u@h/d?ssl-mode=VERIFY_IDENTITY", true, Some(TlsVerify::Full)),
-        ] {
-            let url = parse(text);
-            assert_eq!(
-                (url.require_tls, url.tls.map(|it| it.verify)),
-                (required, verify),
-                "{text}"
-            );
-        }
-    }
-
-    #[test]
-    fn errors_name_the_invalid_part() {
-        for (text, fragment) in [
-            ("postgres://h/d", "no user"),
-            ("mysql://u@h", "database"),
-            ("postgres://u@h/d&password=secret", "database"),
-            ("postgres://u@h/d?sslmode=yes", "TLS mode"),
-            ("postgres://u@h/d?sslmode=verify-ca", "no CA file"),
-            ("postgres://u@h/d?sslcert=c", "its key"),
-            ("postgres://u@h/d?table_prefix=a;b", "table_prefix"),
-            ("postgres://u@h/d?max_connections=0", "1 to 1000"),
-            ("postgres://u:p@h/d?password_file=f", "both"),
-            ("mysql://u@h/d?dialect=spring", "expected shedlock"),
-            ("mysql://u@h/d?table=t", "needs dialect=shedlock"),
-            ("mysql://u@h/d?table_prefix=t&dialect=shedlock", "use table"),
-            ("mysql://u@h/d?schema=s", "\"schema\""),
-        ] {
-            let error = StoreUrl::parse(text).expect_err(text);
-            assert_eq!(error.kind(), ErrorKind::InvalidInput);
-            assert!(error.message().contains(fragment), "{text}: {error}");
-        }
-    }
-}
+mod tests;

@@ -1,14 +1,17 @@
-//! Reads the search path from the `options` parameter of a PostgreSQL URL.
+//! Reads the search path of a PostgreSQL URL.
 
-/// Returns the schemas of the last `search_path` in `options`, or none if it is not set.
-pub(super) fn schemas(options: &str) -> Vec<String> {
-    let path = arguments(options).into_iter().rev().find_map(|argument| {
+/// Returns the last `search_path` that `options` sets.
+pub(super) fn in_options(options: &str) -> Option<String> {
+    arguments(options).into_iter().rev().find_map(|argument| {
         // The forms are `-c name=value`, `-cname=value` and `--name=value`.
         let setting = argument.strip_prefix("--").or_else(|| argument.strip_prefix("-c"));
         let (name, value) = setting.unwrap_or(&argument).split_once('=')?;
         name.replace('-', "_").eq_ignore_ascii_case("search_path").then(|| value.to_owned())
-    });
-    path.iter().flat_map(|path| path.split(',')).map(identifier).collect()
+    })
+}
+
+pub(super) fn schemas(path: &str) -> Vec<String> {
+    path.split(',').map(identifier).collect()
 }
 
 /// Splits at white space that no backslash escapes, like the server's `pg_split_opts`.

@@ -33,6 +33,13 @@ const UNSUPPORTED: [(&str, &[&str]); 11] = [
     ("PGSSLMAXPROTOCOLVERSION", &["TLSv1.3"]),
 ];
 
+/// Returns the acceptable values, if `key` is the parameter of an unsupported variable, in lower case
+/// and without underscores.
+pub(super) fn harmless_values(key: &str) -> Option<&'static [&'static str]> {
+    let is_named = |variable: &str| variable["PG".len()..].eq_ignore_ascii_case(key);
+    UNSUPPORTED.iter().find(|(variable, _)| is_named(variable)).map(|(_, values)| *values)
+}
+
 /// The variables and the home directory that apply to a URL. The default has neither.
 #[derive(Default)]
 pub(super) struct LibpqEnvironment {
@@ -125,13 +132,13 @@ mod tests {
     use super::*;
     use crate::Result;
     use crate::store::TlsVerify;
-    use crate::store::sql::{SqlDialect, SqlUrl};
-    use crate::store::url::split_hosts;
+    use crate::store::database_scheme::DatabaseScheme;
+    use crate::store::sql::SqlUrl;
 
     fn parse(text: &str, variables: &[(&str, &str)]) -> Result<SqlUrl> {
         let variables = variables.iter().map(|&(name, value)| (name.into(), value.into()));
         let environment = LibpqEnvironment { variables: variables.collect(), home: None };
-        SqlUrl::with_environment(SqlDialect::Postgres, &split_hosts(text)?, &environment)
+        SqlUrl::with_environment(&DatabaseScheme::parse(text).unwrap(), &environment)
     }
 
     #[test]
