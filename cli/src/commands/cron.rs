@@ -25,7 +25,7 @@ use crate::{json, value_parsers};
         leasehold cron <NAME> --status",
     group(ArgGroup::new("mode").required(true).args(["schedule", "every", "status"])))]
 pub(crate) struct CronArgs {
-    /// The job name: 1 to 1,024 bytes of UTF-8
+    /// The job name: 1 to 1,000 bytes of UTF-8
     #[arg(value_parser = value_parsers::text())]
     name: String,
     /// A cron expression: five fields, six with leading seconds, or an alias such as @daily

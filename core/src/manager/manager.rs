@@ -19,7 +19,7 @@ use super::{Config, LockType, StoreHealth};
 use crate::acquire::Precondition;
 use crate::lease::{LockUsage, UsageRegistry};
 use crate::observability::{AuditAction, AuditTarget, Events, LazyMonitor, Metrics, Stats};
-use crate::recipes::{RequestReleaseOptions, RequestReleaseResult};
+use crate::recipes::{JobInfo, RequestReleaseOptions, RequestReleaseResult, SagaInfo};
 use crate::store::{ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo};
 use crate::sys::ForkSafeOnce;
 use crate::{
@@ -230,7 +230,7 @@ impl Manager {
     /// that are found in a different store from the one configured for them.
     ///
     /// # Errors
-    /// Any error of one of the stores.
+    /// Any error of one of the stores. [`list_in`](Self::list_in) needs only one store.
     pub async fn list(
         &self,
         prefix: &str,
@@ -245,7 +245,11 @@ impl Manager {
         Ok(found)
     }
 
-    async fn list_in(
+    /// Like [`list`](Self::list), for the store with the name `store`.
+    ///
+    /// # Errors
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if there is no such store, or any error of that store.
+    pub async fn list_in(
         &self,
         store: &str,
         prefix: &str,
@@ -269,7 +273,24 @@ impl Manager {
                 break;
             }
         }
+        found.truncate(limit as usize);
         Ok(found)
+    }
+
+    /// Lists all jobs in the store with the name `store`. See [`Client::list_jobs`].
+    ///
+    /// # Errors
+    /// The errors of [`list_in`](Self::list_in) and [`Client::list_jobs`].
+    pub async fn list_jobs_in(&self, store: &str) -> Result<Vec<JobInfo>> {
+        self.client(store)?.list_jobs("").await
+    }
+
+    /// Lists all sagas in the store with the name `store`. See [`Client::list_sagas`].
+    ///
+    /// # Errors
+    /// The errors of [`list_in`](Self::list_in) and [`Client::list_sagas`].
+    pub async fn list_sagas_in(&self, store: &str) -> Result<Vec<SagaInfo>> {
+        self.client(store)?.list_sagas("").await
     }
 
     /// Asks the lock's holders to release it. See [`Client::request_release`].
@@ -472,7 +493,7 @@ impl Manager {
 
     fn client(&self, store: &str) -> Result<&Client> {
         self.shared.clients.get(store).ok_or_else(|| {
-            Error::new(ErrorKind::Internal, format!("no client for store {store:?}"))
+            Error::invalid_input(format!("the configuration has no store {store:?}"))
         })
     }
 

@@ -39,23 +39,23 @@ pub use cache::{Cache, CacheEntry, CacheGuard, CacheLoad, CacheOptions};
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
-pub use job::{Job, JobRun, JobStatus, MissedTicks, Schedule, Tick};
+pub use job::{Job, JobInfo, JobRun, JobStatus, MissedTicks, Schedule, Tick};
 pub use rate_limiter::RateLimiter;
 pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 pub use saga::{
-    Saga, SagaFailure, SagaRecovery, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask,
+    Saga, SagaFailure, SagaInfo, SagaRecovery, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep,
+    SagaTask,
 };
 
 pub use crate::store::{RateAlgorithm, RateDecision};
 
-/// The type tags of the recipes that keep state in the KV store.
+/// The type tags of the recipes that keep state in the KV store under the caller's name.
 const RECORD_TAGS: &[&str] = &[
     cache::RECORD_TAG,
     count_down_latch::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,
-    job::RECORD_TAG,
     rate_limiter::RECORD_TAG,
     registry::RECORD_TAG,
     release_request::RECORD_TAG,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::UpdateAction;
+use crate::client::{KvClient, UpdateAction};
 use crate::lease::ReleaseRequestWatcher;
 use crate::runtime::run_unless;
 use crate::store::KvEntry;
@@ -60,6 +60,26 @@ pub(super) fn read<T: DeserializeOwned>(
     }
     let state = serde_json::from_str(state).map_err(|cause| malformed().with_source(cause))?;
     Ok(Some((state, value.get(end + 1..).unwrap_or_default().to_vec())))
+}
+
+/// Lists the entries whose keys start with `namespace` and then `prefix`. Each comes with the rest of its
+/// key after `namespace`, and with the whole key. `kind` names the entries in an error.
+pub(super) async fn list(
+    kv_client: &KvClient,
+    kind: &str,
+    namespace: &str,
+    prefix: &str,
+) -> Result<Vec<(String, Name, KvEntry)>> {
+    crate::misuse::reject_store_url("prefix", prefix)?;
+    if let Err(error) = kv_client.kv() {
+        let message = format!("{}, so it cannot keep {kind}", error.message());
+        return Err(Error::new(ErrorKind::Unsupported, message));
+    }
+    let entries = kv_client.list(&format!("{namespace}{prefix}")).await?;
+    let split = |(key, entry): (Name, KvEntry)| {
+        Some((key.as_str().strip_prefix(namespace)?.to_owned(), key, entry))
+    };
+    Ok(entries.into_iter().filter_map(split).collect())
 }
 
 /// Returns the error for a record that the caller had seen and that the store no longer has.
@@ -115,7 +135,7 @@ pub(super) fn refresh_while_held(
     else {
         return;
     };
-    let kv_client = crate::client::KvClient::new(context);
+    let kv_client = KvClient::new(context);
     lease.runtime().env.spawn(Box::pin(async move {
         let env = &kv_client.runtime.env;
         let refresh = |current: Option<&KvEntry>| refresh(state.ttl(), current);

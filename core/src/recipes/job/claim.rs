@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::state::JobRecord;
+use super::state::{JobRecord, Plan};
 use super::{Control, Job, JobRun, JobStatus, MissedTicks, Tick, open_record};
 use crate::client::{KvClient, UpdateAction};
 use crate::lease::Scope;
@@ -25,7 +25,16 @@ pub(super) struct Claimer<'a> {
     job: &'a Job,
     control: Arc<Control>,
     name: Name,
+    /// The key of the job's record.
+    key: Name,
     kv_client: KvClient,
+}
+
+/// A tick to claim.
+struct Due {
+    tick_us: u64,
+    /// The number of earlier ticks that the claim skips.
+    missed: u64,
 }
 
 impl<'a> Claimer<'a> {
@@ -34,7 +43,8 @@ impl<'a> Claimer<'a> {
         let (name, kv_client) = open_record(&job.client, &job.name)?;
         Scope::current().reject_own_lock(&kv_client, &name)?;
         kv_client.monitor.job_scheduled(&name);
-        Ok(Self { job, control: job.control(), name, kv_client })
+        let key = JobRecord::key(&name)?;
+        Ok(Self { job, control: job.control(), name, key, kv_client })
     }
 
     /// See [`Job::next_tick`].
@@ -52,11 +62,12 @@ impl<'a> Claimer<'a> {
         let early_us = around.map_or(0, |(last, next)| next.saturating_sub(last) / 100);
         let latest = schedule.latest(now_us + early_us.min(MAX_EARLY_US));
         let due = |record: Option<&JobRecord>| {
-            latest.filter(|tick| *tick > record.map_or(0, |record| record.after_us))
+            let after_us = record.map_or(0, |record| record.after_us);
+            latest.filter(|tick| *tick > after_us).map(|tick_us| Due { tick_us, missed: 0 })
         };
         // Read first, so that a caller with nothing to run does not keep another from the lock.
-        let entry = self.kv_client.get(&self.name).await?;
-        if due(JobRecord::read(&self.name, entry.as_ref())?.as_ref()).is_none() {
+        let entry = self.kv_client.get(&self.key).await?;
+        if due(JobRecord::read(&self.key, entry.as_ref())?.as_ref()).is_none() {
             return Ok(None);
         }
         let Some(lease) = self.job.lock.clone().try_acquire().await? else { return Ok(None) };
@@ -92,9 +103,9 @@ impl<'a> Claimer<'a> {
         let mut missed = 0;
         let due = |record: Option<&JobRecord>| {
             let after_us = self.after_us(record?);
-            let tick = self.due(after_us, self.now_us())?;
-            missed = self.job.schedule.count(after_us, tick - 1);
-            Some(tick)
+            let tick_us = self.due(after_us, self.now_us())?;
+            missed = self.job.schedule.count(after_us, tick_us - 1);
+            Some(Due { tick_us, missed })
         };
         let tick = self.claim(lease, due).await?;
         if tick.is_some() {
@@ -145,14 +156,15 @@ impl<'a> Claimer<'a> {
     /// ticks that are too late to run. Only the process that uses them up reports them.
     async fn update_record(&self) -> Result<JobRecord> {
         let schedule = &self.job.schedule;
-        let update = self.kv_client.update(&self.name, |entry| {
+        let update = self.kv_client.update(&self.key, |entry| {
             let now_us = self.now_us();
             let start_us = self.job.test_start_us.unwrap_or(now_us);
-            let stored = JobRecord::read(&self.name, entry)?;
+            let stored = JobRecord::read(&self.key, entry)?;
             let mut record = stored.clone().unwrap_or_else(|| JobRecord::new(start_us));
             // Only once, because two schedules are in use during a rolling deployment.
-            if stored.is_none() || self.control.since_us.get().is_none() {
-                record.use_schedule(schedule.definition(), start_us);
+            if record.plan.is_none() || self.control.since_us.get().is_none() {
+                let Job { missed, grace, .. } = *self.job;
+                record.use_plan(Plan { schedule: schedule.definition(), missed, grace }, start_us);
             }
             let after_us = self.after_us(&record);
             let mut missed = 0;
@@ -161,6 +173,7 @@ impl<'a> Claimer<'a> {
             {
                 missed = schedule.count(after_us, latest);
                 record.after_us = latest;
+                record.missed_ticks = record.missed_ticks.saturating_add(missed);
             }
             if stored.as_ref() == Some(&record) {
                 return Ok(UpdateAction::Done((record, missed)));
@@ -202,14 +215,14 @@ impl<'a> Claimer<'a> {
     async fn claim(
         &self,
         lease: Lease,
-        mut due: impl FnMut(Option<&JobRecord>) -> Option<u64>,
+        mut due: impl FnMut(Option<&JobRecord>) -> Option<Due>,
     ) -> Result<Option<Tick>> {
-        let Self { name, kv_client, .. } = self;
+        let Self { name, key, kv_client, .. } = self;
         let fencing_token = lease.fencing_token()?;
         let client_info = self.job.client.client_info()?;
-        let update = kv_client.update(name, |entry| {
+        let update = kv_client.update(key, |entry| {
             lease.check(Duration::ZERO)?;
-            let record = JobRecord::read(name, entry)?;
+            let record = JobRecord::read(key, entry)?;
             if let Some(JobRecord { run: Some(run), .. }) = &record
                 && run.fencing_token == fencing_token
                 && run.status == JobStatus::Running
@@ -217,13 +230,13 @@ impl<'a> Claimer<'a> {
                 // This is an earlier try of this claim, whose response was lost.
                 return Ok(UpdateAction::Done(Some(run.scheduled_at)));
             }
-            let Some(scheduled_us) = due(record.as_ref()) else {
+            let Some(Due { tick_us, missed }) = due(record.as_ref()) else {
                 return Ok(UpdateAction::Done(None));
             };
-            let scheduled_at = wall_time::from_micros(scheduled_us);
-            let mut record = record.unwrap_or_else(|| JobRecord::new(scheduled_us));
-            record.after_us = scheduled_us;
-            record.run = Some(JobRun {
+            let scheduled_at = wall_time::from_micros(tick_us);
+            let mut record = record.unwrap_or_else(|| JobRecord::new(tick_us));
+            record.missed_ticks = record.missed_ticks.saturating_add(missed);
+            record.start(JobRun {
                 scheduled_at,
                 started_at: kv_client.runtime.env.timestamp().wall(),
                 finished_at: None,
@@ -241,7 +254,7 @@ impl<'a> Claimer<'a> {
         };
         lease.check(Duration::ZERO)?;
         let cancelled = self.control.cancelled.clone();
-        Ok(Some(Tick::new(lease, kv_client.clone(), scheduled_at, cancelled)))
+        Ok(Some(Tick::new(lease, kv_client.clone(), key.clone(), scheduled_at, cancelled)))
     }
 
     fn report_missed(&self, count: u64) {

@@ -7,6 +7,7 @@
 
 mod claim;
 mod cron_dialects;
+mod info;
 mod schedule;
 mod state;
 mod tick;
@@ -17,22 +18,25 @@ use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 use crate::client::KvClient;
 use crate::sys::ForkSafeOnce;
 use crate::{Client, Error, ErrorKind, Lock, LockOptions, Name, Result};
 use claim::Claimer;
+use state::JobRecord;
 
+pub use info::JobInfo;
 pub use schedule::Schedule;
-pub(super) use state::RECORD_TAG;
 pub use state::{JobRun, JobStatus};
 pub use tick::Tick;
 
 const DEFAULT_GRACE: Duration = Duration::from_secs(60);
 
 /// What a job does about ticks that passed while no process was up, or during an earlier run.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum MissedTicks {
     /// Run the most recent one if it is within the [grace period](Job::grace), and skip the others.
@@ -94,7 +98,7 @@ struct Control {
 }
 
 impl Client {
-    /// Creates a handle on a scheduled job. The name is validated on first use.
+    /// Creates a handle on a scheduled job. The name has 1 to 1,000 bytes, and is validated on first use.
     pub fn scheduled(&self, name: impl AsRef<str>, schedule: Schedule) -> Job {
         // Other defaults, such as an owner or a degraded lease, could let runs overlap.
         let LockOptions { ttl, note, .. } = self.defaults().clone();
@@ -137,8 +141,8 @@ impl Job {
         self
     }
 
-    /// Sets how late a tick may start under [`Skip`](MissedTicks::Skip). Default 1 minute; at least
-    /// 1 s.
+    /// Sets how late a tick may start under [`Skip`](MissedTicks::Skip). Under any policy, a later
+    /// tick makes the job [overdue](JobInfo::overdue_since). Default 1 minute; at least 1 s.
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
         self
@@ -164,6 +168,7 @@ impl Job {
     /// [`InvalidInput`](ErrorKind::InvalidInput) if one is invalid.
     pub fn validate(&self) -> Result<()> {
         let (name, options) = (Name::from_caller(&self.name)?, self.lock.options());
+        JobRecord::key(&name)?;
         let invalid = |option, value: Duration, allowed| {
             let message = format!("{option} of job {name} is {value:?}: expected {allowed}");
             Err(Error::invalid_input(message))
@@ -225,9 +230,9 @@ impl Job {
     /// during a claim, that tick may be abandoned.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid or another
-    /// recipe uses the name, [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support,
-    /// or a permanent store error.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid,
+    /// [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or a permanent store
+    /// error.
     pub async fn next_tick(&self) -> Result<Option<Tick>> {
         match async { Claimer::new(self)?.next_tick().await }.await {
             Err(error) if error.kind() == ErrorKind::ShutDown => Ok(None),
@@ -265,7 +270,7 @@ impl fmt::Debug for Job {
     }
 }
 
-/// Returns the name of a job's record, and the client for it.
+/// Returns a job's validated name, and the client for its record.
 fn open_record(client: &Client, name: &str) -> Result<(Name, KvClient)> {
     let (name, kv_client) = (Name::from_caller(name)?, client.kv_client()?);
     let capabilities = kv_client.store.capabilities();

@@ -1,5 +1,6 @@
 //! The times at which a job is due. Times are computed in microseconds since the Unix epoch.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -7,6 +8,7 @@ use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
+use serde::{Deserialize, Serialize};
 
 use super::cron_dialects::ambiguity;
 use crate::options::{MAX_TTL, MIN_TTL};
@@ -32,7 +34,44 @@ pub struct Schedule(Kind);
 #[derive(Clone, Debug)]
 enum Kind {
     Every { period_us: u64 },
-    Cron { cron: Arc<Cron>, zone: TimeZone, definition: String },
+    Cron { cron: Arc<Cron>, zone: TimeZone, definition: Definition },
+}
+
+/// The stored form of a schedule.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Definition {
+    Every { period_us: u64 },
+    Cron { expression: String, timezone: String },
+}
+
+impl Definition {
+    pub(super) fn parse(&self) -> Result<Schedule> {
+        match self {
+            Self::Every { period_us } => Schedule::every(Duration::from_micros(*period_us)),
+            Self::Cron { expression, timezone } => Schedule::cron_in(expression, timezone),
+        }
+    }
+}
+
+impl fmt::Display for Definition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const UNITS: [(u64, &str); 5] = [
+            (86_400_000_000, "d"),
+            (3_600_000_000, "h"),
+            (60_000_000, "m"),
+            (1_000_000, "s"),
+            (1_000, "ms"),
+        ];
+        match self {
+            Self::Every { period_us } => {
+                let unit = UNITS.into_iter().find(|(size, _)| period_us.is_multiple_of(*size));
+                let (size, unit) = unit.unwrap_or((1, "us"));
+                write!(f, "every {}{unit}", period_us / size)
+            }
+            Self::Cron { expression, timezone } => write!(f, "{expression} {timezone}"),
+        }
+    }
 }
 
 impl Schedule {
@@ -91,7 +130,10 @@ impl Schedule {
         let schedule = Self(Kind::Cron {
             cron: Arc::new(cron),
             zone: parse_timezone(timezone)?,
-            definition: format!("{expression} {timezone}"),
+            definition: Definition::Cron {
+                expression: expression.to_owned(),
+                timezone: timezone.to_owned(),
+            },
         });
         match schedule.next(0) {
             Some(_) => Ok(schedule),
@@ -125,10 +167,9 @@ impl Schedule {
         ticks.take_while(|tick| *tick <= until_us).take(MAX_COUNTED).count() as u64
     }
 
-    /// Returns a text that differs between different schedules.
-    pub(super) fn definition(&self) -> String {
+    pub(super) fn definition(&self) -> Definition {
         match &self.0 {
-            Kind::Every { period_us } => format!("every {:?}", Duration::from_micros(*period_us)),
+            Kind::Every { period_us } => Definition::Every { period_us: *period_us },
             Kind::Cron { definition, .. } => definition.clone(),
         }
     }

@@ -1,16 +1,21 @@
-//! A job's state in the KV store, and the status of its last run.
+//! A job's record in the KV store.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use super::MissedTicks;
+use super::schedule::Definition;
 use crate::client::UpdateAction;
+use crate::name::quote_truncated;
 use crate::recipes::record;
 use crate::store::KvEntry;
 use crate::sys::wall_time;
-use crate::{Client, ClientInfo, Name, Result};
+use crate::{ClientInfo, Error, Name, Result};
 
-pub(in crate::recipes) const RECORD_TAG: &str = "job";
+const RECORD_TAG: &str = "job";
+/// The limit for a job's name, which must fit into a [`Name`] after the prefix of its record.
+const MAX_NAME_BYTES: usize = 1000;
 
 /// The state of a run of a scheduled job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,7 +37,16 @@ pub enum JobStatus {
 }
 
 impl JobStatus {
-    pub(super) fn code(self) -> &'static str {
+    /// Returns whether the run failed, timed out or was abandoned. A cancellation is deliberate, so it
+    /// is not a failure.
+    #[must_use]
+    pub fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::TimedOut | Self::Abandoned)
+    }
+
+    /// Returns the status in snake case, such as `timed_out`.
+    #[must_use]
+    pub fn code(self) -> &'static str {
         match self {
             Self::Running => "running",
             Self::Succeeded => "succeeded",
@@ -67,64 +81,94 @@ pub struct JobRun {
     pub client_info: ClientInfo,
 }
 
+impl JobRun {
+    /// Returns the outcome of a run whose lease has ended.
+    pub(super) fn ended(self) -> Self {
+        match self.status {
+            JobStatus::Running => Self { status: JobStatus::Abandoned, ..self },
+            _ => self,
+        }
+    }
+}
+
+/// When a job should run. It is stored, so that a job can be found overdue while no process runs it.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Plan {
+    pub(super) schedule: Definition,
+    pub(super) missed: MissedTicks,
+    pub(super) grace: Duration,
+}
+
 /// The record never expires, because a process with a slow clock could then repeat a tick.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct JobRecord {
     /// Only later ticks can be claimed. This is the last tick that was claimed or missed, or the job's
     /// creation time.
     pub(super) after_us: u64,
-    /// The schedule of the process that started last, and since when it has been in use.
-    schedule: Option<String>,
+    /// The plan of the process that started last. `None` if the caller's own scheduler starts the runs.
+    pub(super) plan: Option<Plan>,
+    /// Since when the plan's schedule has been in use.
     pub(super) since_us: u64,
     pub(super) run: Option<JobRun>,
+    /// The run before `run`.
+    pub(super) previous_run: Option<JobRun>,
+    /// The number of ticks up to `after_us` that did not run.
+    pub(super) missed_ticks: u64,
 }
 
 impl JobRecord {
     pub(super) fn new(now_us: u64) -> Self {
-        Self { after_us: now_us, schedule: None, since_us: now_us, run: None }
-    }
-
-    pub(super) fn use_schedule(&mut self, schedule: String, now_us: u64) {
-        if self.schedule.as_ref() != Some(&schedule) {
-            self.schedule = Some(schedule);
-            self.since_us = now_us;
+        Self {
+            after_us: now_us,
+            plan: None,
+            since_us: now_us,
+            run: None,
+            previous_run: None,
+            missed_ticks: 0,
         }
     }
 
-    pub(super) fn read(name: &Name, entry: Option<&KvEntry>) -> Result<Option<Self>> {
-        Ok(record::read(RECORD_TAG, name, entry)?.map(|(record, _)| record))
+    /// Returns the start of all records' keys, which lets a listing skip the other recipes' entries.
+    pub(super) fn key_prefix() -> String {
+        format!("{}{RECORD_TAG}:", Name::RESERVED_PREFIX)
+    }
+
+    /// Returns the key of the record of job `name`.
+    pub(super) fn key(name: &Name) -> Result<Name> {
+        let name = name.as_str();
+        if name.len() > MAX_NAME_BYTES {
+            return Err(Error::invalid_input(format!(
+                "the job name {} has {} bytes: at most 1,000 are allowed",
+                quote_truncated(name),
+                name.len()
+            )));
+        }
+        Name::new(Self::key_prefix() + name)
+    }
+
+    pub(super) fn use_plan(&mut self, plan: Plan, now_us: u64) {
+        if self.plan.as_ref().is_none_or(|current| current.schedule != plan.schedule) {
+            self.since_us = now_us;
+        }
+        self.plan = Some(plan);
+    }
+
+    /// Records `run`, whose process holds the job's lock.
+    pub(super) fn start(&mut self, run: JobRun) {
+        self.after_us = wall_time::to_micros(run.scheduled_at);
+        self.previous_run = self.run.replace(run).map(JobRun::ended);
+    }
+
+    /// Returns whether the record only keeps a retired job's old ticks from running again.
+    pub(super) fn is_retired(&self) -> bool {
+        self.plan.is_none() && self.run.is_none()
+    }
+
+    pub(super) fn read(key: &Name, entry: Option<&KvEntry>) -> Result<Option<Self>> {
+        Ok(record::read(RECORD_TAG, key, entry)?.map(|(record, _)| record))
     }
 
     pub(super) fn write<T>(&self, result: T) -> Result<UpdateAction<T>> {
         Ok(UpdateAction::Write(record::write(RECORD_TAG, self, b"")?, None, result))
-    }
-}
-
-impl Client {
-    /// Returns the most recent run of the scheduled job `name`, or `None` if it has never run.
-    ///
-    /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the name is invalid or another recipe
-    /// uses it, [`Unsupported`](crate::ErrorKind::Unsupported) if the store has no KV support, or
-    /// any store error.
-    pub async fn last_run(&self, name: &str) -> Result<Option<JobRun>> {
-        let (name, kv_client) = super::open_record(self, name)?;
-        let mut ended_token = None;
-        loop {
-            let record = JobRecord::read(&name, kv_client.get(&name).await?.as_ref())?;
-            let run = match record.and_then(|record| record.run) {
-                Some(run) if run.status == JobStatus::Running => run,
-                other => return Ok(other),
-            };
-            if ended_token == Some(run.fencing_token) {
-                return Ok(Some(JobRun { status: JobStatus::Abandoned, ..run }));
-            }
-            let holder = kv_client.inspect(&name).await?.holder;
-            if holder.is_some_and(|holder| holder.fencing_token == Some(run.fencing_token)) {
-                return Ok(Some(run));
-            }
-            // Read again, because the run may have reported and released since the first read.
-            ended_token = Some(run.fencing_token);
-        }
     }
 }

@@ -33,6 +33,8 @@ pub struct Tick {
 struct Reporter {
     kv_client: KvClient,
     name: Name,
+    /// The key of the job's record.
+    key: Name,
     scheduled_at: SystemTime,
     /// Whether an outcome has been logged and counted.
     is_counted: Arc<AtomicBool>,
@@ -42,6 +44,7 @@ impl Tick {
     pub(super) fn new(
         lease: Lease,
         kv_client: KvClient,
+        key: Name,
         scheduled_at: SystemTime,
         cancelled: CancellationToken,
     ) -> Self {
@@ -55,7 +58,7 @@ impl Tick {
             }
         }));
         let name = lease.name().clone();
-        let reporter = Reporter { kv_client, name, scheduled_at, is_counted: Arc::default() };
+        let reporter = Reporter { kv_client, name, key, scheduled_at, is_counted: Arc::default() };
         let on_loss = reporter.clone();
         // A run that is stuck cannot report its own timeout.
         lease.on_lost(move |reason| {
@@ -162,11 +165,11 @@ impl Reporter {
 
     async fn write(&self, status: JobStatus, error: Option<&str>) {
         self.count(status);
-        let Self { kv_client, name, scheduled_at, .. } = self;
+        let Self { kv_client, name, key, scheduled_at, .. } = self;
         let finished_at = Some(kv_client.runtime.env.timestamp().wall());
         let error = error.map(|text| text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned());
-        let update = kv_client.update(name, |entry| {
-            let Some(mut record) = JobRecord::read(name, entry)? else {
+        let update = kv_client.update(key, |entry| {
+            let Some(mut record) = JobRecord::read(key, entry)? else {
                 return Ok(UpdateAction::Done(()));
             };
             match &mut record.run {

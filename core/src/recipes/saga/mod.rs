@@ -6,6 +6,7 @@
 //! saga therefore knows every step that may have taken effect.
 
 mod active;
+mod info;
 mod journal;
 mod progress;
 mod recovery;
@@ -16,6 +17,7 @@ mod task;
 use std::time::Duration;
 
 use active::Active;
+pub use info::SagaInfo;
 use journal::Journal;
 use progress::{MAX_HEADER, Progress};
 pub use progress::{SagaState, SagaStatus};
@@ -26,6 +28,7 @@ pub use task::{SagaFailure, SagaTask};
 
 use serde_json::Value;
 
+use super::record;
 use crate::name::quote_truncated;
 use crate::options::{MAX_WAIT, validate_ttl};
 use crate::{Client, Error, Lease, Lock, LockOptions, MultiLock, Name, Result};
@@ -136,8 +139,9 @@ impl Saga {
                 self.invalid(&format!("the input has {len} bytes: at most {max} are allowed"))
             );
         }
-        let nonce = self.client.kv_client()?.runtime.env.attempt_id().to_hex();
-        let new = Progress::new(nonce, &self.steps, input);
+        let env = self.client.env()?;
+        let new =
+            Progress::new(env.attempt_id().to_hex(), env.timestamp().wall(), &self.steps, input);
         if new.encode()?.len() - len > MAX_HEADER {
             return Err(self.invalid("the names of the steps and their locks exceed 16 KiB"));
         }
@@ -250,11 +254,13 @@ impl Saga {
     }
 
     async fn records(&self) -> Result<Vec<(String, Progress)>> {
-        let (prefix, mut records) = (self.prefix(SAGA_KIND)?, Vec::new());
-        for (key, entry) in self.client.kv_client()?.list(&prefix).await? {
-            let id = key.as_str().strip_prefix(&prefix).map(str::to_owned);
+        let kv_client = self.client.kv_client()?;
+        let mut records = Vec::new();
+        for (id, key, entry) in
+            record::list(&kv_client, "sagas", &self.prefix(SAGA_KIND)?, "").await?
+        {
             match Progress::read(&key, Some(&entry)) {
-                Ok(progress) => records.extend(id.zip(progress)),
+                Ok(progress) => records.extend(progress.map(|progress| (id, progress))),
                 Err(error) => tracing::warn!(%error, "cannot read a saga"),
             }
         }

@@ -1,12 +1,14 @@
 //! A saga's progress: its record in the store, and the transitions of that record.
 
 use std::collections::BTreeSet;
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Saga, SagaStep};
 use crate::recipes::record;
 use crate::store::KvEntry;
+use crate::sys::wall_time;
 use crate::{Error, ErrorKind, Name, Result, redact};
 
 pub(super) const RECORD_TAG: &str = "saga";
@@ -34,6 +36,18 @@ pub enum SagaState {
 }
 
 impl SagaState {
+    /// Returns the state in lower case, such as `compensating`.
+    #[must_use]
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Compensating => "compensating",
+            Self::Completed => "completed",
+            Self::Compensated => "compensated",
+            Self::Failed => "failed",
+        }
+    }
+
     /// Returns whether the saga is running or compensating.
     #[must_use]
     pub fn is_unfinished(self) -> bool {
@@ -69,6 +83,8 @@ pub struct SagaStatus {
 pub(super) struct Progress {
     /// Random, so that a saga that reuses the id of an expired one has other idempotency keys.
     nonce: String,
+    #[serde(rename = "started_us", with = "wall_time")]
+    pub(super) started_at: SystemTime,
     /// The random id of the only run that may change the record.
     pub(super) runner: String,
     pub(super) state: SagaState,
@@ -99,7 +115,12 @@ struct StepLocks {
 }
 
 impl Progress {
-    pub(super) fn new(nonce: String, steps: &[SagaStep], input: Option<&[u8]>) -> Self {
+    pub(super) fn new(
+        nonce: String,
+        started_at: SystemTime,
+        steps: &[SagaStep],
+        input: Option<&[u8]>,
+    ) -> Self {
         let locks = |step: &SagaStep| StepLocks {
             name: step.name.clone(),
             locks: step.locks.clone(),
@@ -107,6 +128,7 @@ impl Progress {
         };
         Self {
             nonce,
+            started_at,
             runner: String::new(),
             state: SagaState::Running,
             steps: steps.iter().map(locks).collect(),

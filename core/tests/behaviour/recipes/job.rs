@@ -14,6 +14,8 @@ pub(super) const CASES: &[Case] = cases![
     with Fixture::run;
     [Kv]:
         last_run_follows_the_lease;
+    [Kv, Listing]:
+        jobs_are_listed_by_prefix;
     [Kv, Processes]:
         skewed_processes_run_each_tick_once_despite_a_kill;
 ];
@@ -39,6 +41,24 @@ async fn last_run_follows_the_lease(fixture: &Fixture<'_>) {
     let run = last_run().await.unwrap();
     assert_eq!((run.status, run.error), (JobStatus::Failed, Some("€".repeat(85))));
     assert!(run.finished_at.is_some());
+}
+
+async fn jobs_are_listed_by_prefix(fixture: &Fixture<'_>) {
+    let [client, other, _] = &fixture.clients;
+    client.count_down_latch("job:latch", 2).count_down(1).await.unwrap();
+    let mut ticks = Vec::new();
+    for name in ["job:b", "job:a", "other"] {
+        let job = client.scheduled(name, Schedule::every(Duration::from_millis(20)).unwrap());
+        ticks.push(job.next_tick().await.unwrap().unwrap());
+    }
+    ticks[0].lease().release().await;
+    fixture.await_free("job:b").await;
+
+    let jobs = other.list_jobs("job:").await.unwrap();
+    let found: Vec<_> =
+        jobs.iter().map(|job| (job.name.as_str(), job.last_run.as_ref().unwrap().status)).collect();
+    assert_eq!(found, [("job:a", JobStatus::Running), ("job:b", JobStatus::Abandoned)]);
+    assert_eq!(jobs[0].schedule.as_deref(), Some("every 20ms"));
 }
 
 async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: &Fixture<'_>) {

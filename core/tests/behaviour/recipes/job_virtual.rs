@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use leasehold::recipes::{Job, JobStatus, MissedTicks, Schedule, Tick};
+use leasehold::recipes::{Job, JobInfo, JobStatus, MissedTicks, Schedule, Tick};
 use leasehold::{Client, ClientOptions, ErrorKind, LostReason};
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::cases;
@@ -32,6 +32,10 @@ const CASES: &[Case] = cases![
     each_missed_tick_is_counted_by_one_process,
     other_processes_do_not_queue_behind_a_long_run,
     a_new_schedule_does_not_replay_its_past,
+    a_job_without_a_process_is_overdue_until_it_runs,
+    unrecorded_missed_ticks_follow_the_policy,
+    the_last_outcome_stays_visible_during_a_run,
+    a_retired_job_is_hidden_and_repeats_no_tick,
     six_fields_are_read_as_elsewhere_or_rejected,
     invalid_inputs_are_named,
 ];
@@ -121,6 +125,9 @@ fn run_once_runs_once_per_period(time: &VirtualRuntime, client: &Client) {
     assert_eq!(run(Ok(4)), None, "runs overlap");
     time.run(running.lease().release());
     assert_eq!(run(Ok(5)), Some(Ok(5)));
+
+    time.advance(24 * HOUR);
+    assert_eq!(inspect(time, client, "job").overdue_since, None, "its schedule is unknown");
 }
 
 fn a_stuck_run_times_out(time: &VirtualRuntime, client: &Client) {
@@ -211,6 +218,7 @@ fn each_missed_tick_is_counted_by_one_process(time: &VirtualRuntime, client: &Cl
     time.advance(2 * HOUR);
     assert_eq!(run_next(time, &hourly(client, "job").missed(MissedTicks::Latest)), 360);
     assert_eq!(missed(), Some(4.0));
+    assert_eq!(inspect(time, client, "job").missed_ticks, 4);
 }
 
 async fn for_a_minute<T>(time: &VirtualRuntime, work: impl Future<Output = T>) -> Option<T> {
@@ -249,6 +257,80 @@ fn a_new_schedule_does_not_replay_its_past(time: &VirtualRuntime, client: &Clien
     assert_eq!(run_next(time, &job("@hourly")), 31 * 60, "a restart catches up");
 }
 
+fn inspect(time: &VirtualRuntime, client: &Client, name: &str) -> JobInfo {
+    time.run(client.inspect_job(name)).unwrap()
+}
+
+fn a_job_without_a_process_is_overdue_until_it_runs(time: &VirtualRuntime, client: &Client) {
+    let minutes = |tick| (leasehold::internal::to_micros(tick) - START_US) / 60_000_000;
+    let ticks = || {
+        let info = inspect(time, client, "job");
+        (info.overdue_since.map(minutes), info.next_tick.map(minutes))
+    };
+    let job = || hourly(client, "job").grace(5 * MINUTE);
+    assert!(time.run(for_a_minute(time, job().next_tick())).is_none());
+    assert_eq!(ticks(), (None, Some(60)));
+    time.advance(63 * MINUTE);
+    assert_eq!(ticks(), (None, Some(120)), "the tick is within the grace period");
+    time.advance(2 * MINUTE);
+    assert_eq!(ticks(), (Some(60), Some(120)));
+
+    assert!(time.run(for_a_minute(time, job().next_tick())).is_none());
+    assert_eq!(ticks(), (Some(60), Some(120)), "a process that skips the tick has not run it");
+    assert_eq!(run_next(time, &job()), 120);
+    assert_eq!(ticks(), (None, Some(180)));
+}
+
+fn unrecorded_missed_ticks_follow_the_policy(time: &VirtualRuntime, client: &Client) {
+    for (name, policy, expected) in [
+        ("skip", MissedTicks::Skip, 3),
+        ("latest", MissedTicks::Latest, 2),
+        ("all", MissedTicks::All, 0),
+    ] {
+        time.set_wall_us(START_US);
+        let job = hourly(client, name).missed(policy);
+        run_next(time, &job);
+        time.advance(210 * MINUTE);
+        assert_eq!(inspect(time, client, name).missed_ticks, expected, "{name}");
+        run_next(time, &job);
+        assert_eq!(inspect(time, client, name).missed_ticks, expected, "{name}, after a restart");
+    }
+}
+
+fn the_last_outcome_stays_visible_during_a_run(time: &VirtualRuntime, client: &Client) {
+    let job = hourly(client, "job");
+    let state = || {
+        let info = inspect(time, client, "job");
+        (info.is_running(), info.needs_attention(), info.last_finished_run.map(|run| run.status))
+    };
+    run_next(time, &job);
+    let tick = time.run(job.next_tick()).unwrap().unwrap();
+    assert_eq!(state(), (true, true, Some(JobStatus::Abandoned)));
+    time.run(tick.run(async |_| Ok::<_, String>(()))).unwrap().unwrap();
+    assert_eq!(state(), (false, false, Some(JobStatus::Succeeded)));
+
+    let _stuck = time.run(job.next_tick()).unwrap().unwrap();
+    assert_eq!(state(), (true, false, Some(JobStatus::Succeeded)));
+    time.advance(62 * MINUTE);
+    assert_eq!(state(), (true, true, Some(JobStatus::Succeeded)), "the run blocks the next tick");
+}
+
+fn a_retired_job_is_hidden_and_repeats_no_tick(time: &VirtualRuntime, client: &Client) {
+    let retire = || time.run(client.retire_job("job")).unwrap();
+    let schedules = || -> Vec<_> {
+        time.run(client.list_jobs("")).unwrap().into_iter().map(|job| job.schedule).collect()
+    };
+    let job = hourly(client, "job");
+    assert!(!retire());
+    assert_eq!(run_next(time, &job), 60);
+    assert_eq!([retire(), retire()], [true, false]);
+    assert_eq!(schedules(), []);
+    assert!(time.run(job.try_tick()).unwrap().is_none());
+
+    assert_eq!(run_next(time, &job), 120);
+    assert_eq!(schedules(), [Some("@hourly UTC".to_owned())], "its process is still running");
+}
+
 fn six_fields_are_read_as_elsewhere_or_rejected(time: &VirtualRuntime, _: &Client) {
     const DAY: u64 = 24 * 60;
     let start = time.timestamp().wall();
@@ -280,7 +362,6 @@ fn six_fields_are_read_as_elsewhere_or_rejected(time: &VirtualRuntime, _: &Clien
 }
 
 fn invalid_inputs_are_named(time: &VirtualRuntime, client: &Client) {
-    time.run(client.count_down_latch("taken", 2).count_down(1)).unwrap();
     let first_tick = |job: Job| time.run(job.next_tick()).map(drop);
     let in_zone = |zone| Schedule::cron_in("@daily", zone).map(drop);
     for (result, expected) in [
@@ -296,7 +377,7 @@ fn invalid_inputs_are_named(time: &VirtualRuntime, client: &Client) {
         (first_tick(hourly(client, "job").grace(Duration::ZERO)), "grace"),
         (first_tick(hourly(client, "job").max_run_time(Duration::ZERO)), "max_run_time"),
         (first_tick(hourly(client, "")), "name"),
-        (first_tick(hourly(client, "taken")), "latch"),
+        (first_tick(hourly(client, &"n".repeat(1001))), "at most 1,000"),
     ] {
         let error = result.expect_err(expected);
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");

@@ -38,6 +38,7 @@ const CASES: &[Case<fn(&VirtualRuntime)>] = cases![
         stored_errors_have_no_credentials,
         start_is_idempotent_until_the_retention_ends,
         largest_saga_can_still_record_its_failure,
+        listing_marks_failed_and_abandoned_sagas,
         invalid_input_is_named;
 ];
 
@@ -347,6 +348,35 @@ async fn largest_saga_can_still_record_its_failure(_: &VirtualRuntime, [client, 
     let status = run.drive(async |_| Ok(Some(vec![0]))).await.expect("drive");
     assert_eq!(status.state, SagaState::Compensated);
     assert!(status.cause.is_some_and(|it| it.contains("32769 bytes")));
+}
+
+async fn listing_marks_failed_and_abandoned_sagas(
+    runtime: &VirtualRuntime,
+    [client, other]: [Client; 2],
+) {
+    let saga = |name| client.saga(name, [SagaStep::new("a")]);
+    let before = runtime.timestamp().wall();
+    start(&saga("abandoned")).await.release().await;
+    finish(start(&saga("completed")).await).await;
+    let failing = start(&saga("failed")).await.drive(async |_| Err(SagaFailure::permanent("no")));
+    failing.await.expect("drive");
+    let _run = saga("running").start("1/x", None).await.expect("start");
+
+    let sagas = other.list_sagas("").await.expect("list");
+    let found: Vec<_> = sagas
+        .iter()
+        .map(|saga| (&*saga.name, saga.is_abandoned, saga.needs_attention(), saga.is_settled()))
+        .collect();
+    let expected = [
+        ("abandoned", true, true, false),
+        ("completed", false, false, true),
+        ("failed", false, true, false),
+        ("running", false, false, false),
+    ];
+    assert_eq!(found, expected);
+    assert!((before..=runtime.timestamp().wall()).contains(&sagas[3].started_at));
+    let running = other.list_sagas("running/").await.expect("list");
+    assert_eq!(running.iter().map(|saga| &saga.status.id).collect::<Vec<_>>(), ["1/x"]);
 }
 
 async fn invalid_input_is_named(_: &VirtualRuntime, [client, _]: [Client; 2]) {
