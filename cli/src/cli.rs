@@ -10,8 +10,8 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
-    advise, completions, cron, doctor, elect, force_release, ls, man, migrate, request_release,
-    reshard, run, show,
+    advise, completions, cron, doctor, elect, force_release, jobs, ls, man, migrate,
+    request_release, reshard, run, sagas, show,
 };
 use crate::exit::{Exit, Failure, code};
 use crate::output;
@@ -49,6 +49,8 @@ enum Command {
     Cron(cron::CronArgs),
     Ls(ls::LsArgs),
     Show(show::ShowArgs),
+    Jobs(jobs::JobsArgs),
+    Sagas(sagas::SagasArgs),
     #[cfg(feature = "top")]
     Top(crate::commands::top::TopArgs),
     #[cfg(feature = "serve")]
@@ -74,7 +76,8 @@ Stores:
 
 Exit status (run and elect return their program's):
   0   success
-  1   force-release, request-release: the lock has no matching holder; doctor: a check failed
+  1   force-release, request-release: the lock has no matching holder; doctor: a check failed;
+      cron --status: the last finished run failed; cron --retire: there is no such job
   64  invalid usage or input
   69  the store is unavailable
   71  operating system error or internal error
@@ -91,6 +94,8 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Cron(args) => cron::execute(args, store),
         Command::Ls(args) => ls::execute(&args, store),
         Command::Show(args) => show::execute(&args, store),
+        Command::Jobs(args) => jobs::execute(&args, store),
+        Command::Sagas(args) => sagas::execute(&args, store),
         #[cfg(feature = "top")]
         Command::Top(args) => crate::commands::top::execute(args, store),
         #[cfg(feature = "serve")]

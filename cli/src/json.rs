@@ -5,12 +5,15 @@
 
 use std::io::{self, Write};
 
+use leasehold::recipes::{JobInfo, JobRun, SagaInfo};
 use leasehold::{ClientInfo, Finding, HolderInfo, LockInfo, WaiterInfo};
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter, Serializer};
+use serde_json::{Value, json};
 
 use crate::exit::{Failure, code};
 use crate::output;
+use crate::table::format_timestamp;
 
 /// The output of `ls --json`.
 #[derive(Serialize)]
@@ -150,9 +153,55 @@ impl<'a> Waiter<'a> {
 impl<'a> ClientJson<'a> {
     pub(crate) fn new(client: &'a ClientInfo) -> Self {
         let ClientInfo { host, pid, language, note, .. } = client;
-        let since = client.since.map(crate::table::format_timestamp);
+        let since = client.since.map(format_timestamp);
         Self { host, pid: *pid, language, since, note }
     }
+}
+
+/// Describes a job for `jobs --json`, `cron --status` and the API.
+pub(crate) fn job(job: &JobInfo) -> Value {
+    json!({
+        "name": job.name.as_str(),
+        "schedule": job.schedule,
+        "next_tick": job.next_tick.map(format_timestamp),
+        "overdue_since": job.overdue_since.map(format_timestamp),
+        "missed_ticks": job.missed_ticks,
+        "needs_attention": job.needs_attention(),
+        "last_run": job.last_run.as_ref().map(job_run),
+        "last_finished_run": job.last_finished_run.as_ref().map(job_run),
+    })
+}
+
+fn job_run(run: &JobRun) -> Value {
+    json!({
+        "status": run.status,
+        "error": run.error,
+        "scheduled_at": format_timestamp(run.scheduled_at),
+        "started_at": format_timestamp(run.started_at),
+        "finished_at": run.finished_at.map(format_timestamp),
+        "fencing_token": run.fencing_token,
+        "host": run.client_info.host,
+        "pid": run.client_info.pid,
+    })
+}
+
+/// Describes a saga for `sagas --json` and the API. It omits the input and the results, which are the
+/// application's data.
+pub(crate) fn saga(saga: &SagaInfo) -> Value {
+    let status = &saga.status;
+    json!({
+        "name": saga.name,
+        "id": status.id,
+        "state": status.state,
+        "abandoned": saga.is_abandoned,
+        "needs_attention": saga.needs_attention(),
+        "started_at": format_timestamp(saga.started_at),
+        "step": status.step,
+        "attempts": status.attempts,
+        "last_error": status.last_error,
+        "failed_step": status.failed_step,
+        "cause": status.cause,
+    })
 }
 
 pub(crate) fn millis(duration: std::time::Duration) -> u64 {

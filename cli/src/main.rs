@@ -1,6 +1,7 @@
 //! The `leasehold` command: runs programs under locks, and inspects and releases locks.
 
 mod cli;
+mod columns;
 mod commands;
 mod duration;
 mod exit;

@@ -4,29 +4,23 @@ use std::fmt::Write;
 use std::time::{Duration, SystemTime};
 
 use leasehold::{ClientInfo, LockInfo};
-use unicode_width::UnicodeWidthStr;
 
+use crate::columns::{self, Column};
 use crate::duration::format_duration;
 use crate::output::quote;
 
 /// Formats a table with one row per lock.
-pub(crate) fn format_list(infos: &[LockInfo], now: SystemTime) -> String {
-    let header = ["NAME", "HOLDER", "TOKEN", "HELD FOR", "TTL", "WAITERS", "NOTE"];
-    let mut rows = vec![header.map(str::to_owned)];
-    rows.extend(infos.iter().map(|info| row(info, now)));
-    let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
-    let widths: [usize; 7] = std::array::from_fn(width);
-    let mut out = String::new();
-    for row in &rows {
-        let mut line = String::new();
-        for (cell, width) in row.iter().zip(widths) {
-            line.push_str(cell);
-            line.push_str(&" ".repeat(width - cell.width() + 2));
-        }
-        out.push_str(line.trim_end());
-        out.push('\n');
-    }
-    out
+pub(crate) fn format_list(infos: &[LockInfo], now: SystemTime, max_width: Option<usize>) -> String {
+    let columns = [
+        Column::text("NAME"),
+        Column::text("HOLDER"),
+        Column::fixed("TOKEN").optional(),
+        Column::fixed("HELD FOR"),
+        Column::fixed("TTL"),
+        Column::fixed("WAITERS"),
+        Column::text("NOTE").optional(),
+    ];
+    columns::format(columns, infos.iter().map(|info| row(info, now)), max_width)
 }
 
 fn row(info: &LockInfo, now: SystemTime) -> [String; 7] {
@@ -133,6 +127,19 @@ fn age(client: &ClientInfo, now: SystemTime) -> Duration {
     client.since.and_then(|since| now.duration_since(since).ok()).unwrap_or_default()
 }
 
+/// Formats `time` as a distance from `now`, such as `5m 2s ago` or `in 3h 0m`.
+pub(crate) fn format_relative(time: SystemTime, now: SystemTime) -> String {
+    match now.duration_since(time) {
+        Ok(elapsed) => format!("{} ago", format_duration(elapsed)),
+        Err(future) => format!("in {}", format_duration(future.duration())),
+    }
+}
+
+/// Returns `cell`, or a dash if there is no value.
+pub(crate) fn or_dash(cell: Option<String>) -> String {
+    cell.unwrap_or_else(|| "-".to_owned())
+}
+
 pub(crate) fn format_token(fencing_token: Option<u64>) -> String {
     fencing_token.map_or_else(|| "none".to_owned(), |token| token.to_string())
 }
@@ -162,7 +169,7 @@ mod tests {
         info.holder_count = 1;
         let now = from_micros(1_800_000_000_000_000);
         let row = "x     unknown  none   -         forever  0        \"held by another library\"\n";
-        let list = format_list(std::slice::from_ref(&info), now);
+        let list = format_list(std::slice::from_ref(&info), now, None);
         assert!(list.ends_with(row), "{list}");
         let details = format_details(&info, "redis://host", now);
         assert!(details.contains("held by  unknown\ntoken    none\n"), "{details}");

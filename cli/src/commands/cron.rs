@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use leasehold::internal::DEFAULT_TTL;
-use leasehold::recipes::{JobRun, Schedule};
-use leasehold::{LockOptions, block_on};
+use leasehold::recipes::Schedule;
+use leasehold::{Client, LockOptions, block_on};
 
 use super::run::kill_after;
 use crate::exit::{Exit, Failure};
 use crate::supervise::{LockTarget, RunConfig, run};
-use crate::table::format_timestamp;
-use crate::{json, value_parsers};
+use crate::{json, output, value_parsers};
 
 /// Runs a program on a schedule, on one host per tick
 ///
@@ -22,8 +21,8 @@ use crate::{json, value_parsers};
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP,
     override_usage = "leasehold cron [OPTIONS] <NAME> <SCHEDULE|--every DURATION> -- <CMD>...\n       \
-        leasehold cron <NAME> --status",
-    group(ArgGroup::new("mode").required(true).args(["schedule", "every", "status"])))]
+        leasehold cron <NAME> <--status|--retire>",
+    group(ArgGroup::new("mode").required(true).args(["schedule", "every", "status", "retire"])))]
 pub(crate) struct CronArgs {
     /// The job name: 1 to 1,000 bytes of UTF-8
     #[arg(value_parser = value_parsers::text())]
@@ -34,10 +33,13 @@ pub(crate) struct CronArgs {
     /// Runs at every multiple of this period since the Unix epoch, instead of on a cron schedule
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     every: Option<Duration>,
-    /// Prints the last run as JSON, instead of running a program
-    #[arg(long, conflicts_with_all = ["command", "timezone", "missed", "grace", "ttl", "max_hold",
-        "kill_after"])]
+    /// Prints the job's state as JSON, and fails if its last finished run did
+    #[arg(long, conflicts_with_all = RUN_OPTIONS)]
     status: bool,
+    /// Forgets a job that was removed on purpose, so that it is no longer listed or overdue. It does
+    /// not stop the job: a process that still runs it adds it again
+    #[arg(long, conflicts_with_all = RUN_OPTIONS)]
+    retire: bool,
     /// The time zone of the cron expression, such as Europe/Berlin or +05:30
     #[arg(long, value_name = "ZONE", value_parser = value_parsers::text(), default_value = "UTC",
         conflicts_with = "every", allow_hyphen_values = true)]
@@ -45,7 +47,8 @@ pub(crate) struct CronArgs {
     /// Which missed ticks run: the most recent if it is within --grace, the most recent, or all
     #[arg(long, value_name = "POLICY", value_parser = ["skip", "latest", "all"], default_value = "skip")]
     missed: String,
-    /// How late a tick may start with --missed skip. At least 1s. Default: 1m
+    /// How late a tick may start with --missed skip, and before the job is overdue. At least 1s.
+    /// Default: 1m
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     grace: Option<Duration>,
     /// How long a run's lease lasts without a renewal, which bounds how long a crash delays later
@@ -62,24 +65,24 @@ pub(crate) struct CronArgs {
     #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     kill_after: Option<Duration>,
     /// The program and its arguments, passed unchanged
-    #[arg(last = true, required_unless_present = "status", value_name = "CMD")]
+    #[arg(last = true, required_unless_present_any = ["status", "retire"], value_name = "CMD")]
     command: Vec<OsString>,
 }
 
+const RUN_OPTIONS: [&str; 7] =
+    ["command", "timezone", "missed", "grace", "ttl", "max_hold", "kill_after"];
+
 const AFTER_HELP: &str = "\
 JSON output of --status:
-  name      the job name
-  last_run  null if the job has never run, or:
-    status         running, succeeded, failed, timed_out, cancelled or abandoned
-    error          why the run failed, otherwise null
-    scheduled_at, started_at, finished_at
-                   RFC 3339, by the clock of the run's host; finished_at may be null
-    fencing_token, host, pid
+  One job, as described by `leasehold jobs --help`.
 
 Exit status:
   leasehold runs until it receives SIGTERM or SIGINT. During a run, it forwards the signal and then
   exits as leasehold run does. It also exits if the program cannot be started (126, 127), or if the
   store is unavailable at startup (69). Later outages are retried.
+
+  --status exits with 1 if the last run that has ended failed, timed out or was abandoned, even if
+  another is in progress. --retire exits with 1 if there is no such job.
 
 Examples:
   leasehold cron report '0 2 * * *' --timezone Europe/Berlin -- ./report.sh
@@ -91,11 +94,8 @@ pub(crate) fn execute(args: CronArgs, store: Option<&OsStr>) -> Result<Exit, Fai
     let schedule = match (&args.schedule, args.every) {
         (Some(expression), _) => Schedule::cron_in(expression, &args.timezone)?,
         (None, Some(period)) => Schedule::every(period)?,
-        (None, None) => {
-            let last_run = block_on(client.last_run(&args.name))?.map(run_json);
-            json::print(&serde_json::json!({ "name": args.name, "last_run": last_run }))?;
-            return Ok(Exit::Code(0));
-        }
+        (None, None) if args.retire => return retire(&client, &args.name),
+        (None, None) => return print_status(&client, &args.name),
     };
     let ttl = args.ttl.unwrap_or(DEFAULT_TTL);
     let kill_after = kill_after(ttl, args.max_hold, args.kill_after)?;
@@ -115,15 +115,17 @@ pub(crate) fn execute(args: CronArgs, store: Option<&OsStr>) -> Result<Exit, Fai
     run(RunConfig { target, options, kill_after, command: args.command, startup_check: None })
 }
 
-fn run_json(run: JobRun) -> serde_json::Value {
-    serde_json::json!({
-        "status": run.status,
-        "error": run.error,
-        "scheduled_at": format_timestamp(run.scheduled_at),
-        "started_at": format_timestamp(run.started_at),
-        "finished_at": run.finished_at.map(format_timestamp),
-        "fencing_token": run.fencing_token,
-        "host": run.client_info.host,
-        "pid": run.client_info.pid,
-    })
+fn print_status(client: &Client, name: &str) -> Result<Exit, Failure> {
+    let job = block_on(client.inspect_job(name))?;
+    json::print(&json::job(&job))?;
+    Ok(Exit::Code(job.has_failed().into()))
+}
+
+fn retire(client: &Client, name: &str) -> Result<Exit, Failure> {
+    if !block_on(client.retire_job(name))? {
+        super::ls::print_none(client, &format!("there is no job {name:?}"));
+        return Ok(Exit::Code(1));
+    }
+    output::write_stdout(format!("retired the job {}\n", output::quote(name)).as_bytes())?;
+    Ok(Exit::Code(0))
 }

@@ -3,15 +3,17 @@
 use std::ffi::OsStr;
 
 use clap::Args;
-use leasehold::LockInfo;
+use leasehold::{Client, LockInfo};
 
 use crate::exit::{Exit, Failure};
-use crate::{json, output, table, value_parsers};
+use crate::{columns, json, output, table, value_parsers};
 
 /// The number of locks fetched per request.
 const PAGE_SIZE: u32 = 500;
 
 /// Lists the locks that have holders or waiters
+///
+/// In a terminal, the table is shortened to fit. Through a pipe or as JSON, it is complete.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 JSON output:
@@ -40,11 +42,16 @@ pub(crate) fn execute(args: &LsArgs, store: Option<&OsStr>) -> Result<Exit, Fail
     if args.json {
         json::print(&json::Locks::new(&infos))?;
     } else if infos.is_empty() {
-        // Include the URL, because the user may have selected the wrong store.
-        let location = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
-        output::print_error(&format!("no locks have holders or waiters{location}"));
+        print_none(&client, "no locks have holders or waiters");
     } else {
-        output::write_stdout(table::format_list(&infos, super::show::now()?).as_bytes())?;
+        let table = table::format_list(&infos, super::show::now()?, columns::terminal_width());
+        output::write_stdout(table.as_bytes())?;
     }
     Ok(Exit::Code(0))
+}
+
+/// Reports that nothing was found. It names the store, because the user may have selected the wrong one.
+pub(super) fn print_none(client: &Client, message: &str) {
+    let location = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
+    output::print_error(&format!("{message}{location}"));
 }

@@ -6,12 +6,14 @@ pub(crate) mod cron;
 pub(crate) mod doctor;
 pub(crate) mod elect;
 pub(crate) mod force_release;
+pub(crate) mod jobs;
 pub(crate) mod ls;
 pub(crate) mod man;
 pub(crate) mod migrate;
 pub(crate) mod request_release;
 pub(crate) mod reshard;
 pub(crate) mod run;
+pub(crate) mod sagas;
 #[cfg(feature = "serve")]
 pub(crate) mod serve;
 pub(crate) mod show;

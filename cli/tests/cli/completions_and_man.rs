@@ -42,6 +42,8 @@ fn every_command_has_a_man_page() {
         ("cron", ".TH leasehold-cron 1", "LEASEHOLD_TICK"),
         ("ls", ".TH leasehold-ls 1", "prefix"),
         ("show", ".TH leasehold-show 1", "remaining_ttl_ms"),
+        ("jobs", ".TH leasehold-jobs 1", "overdue_since"),
+        ("sagas", ".TH leasehold-sagas 1", "abandoned"),
         #[cfg(feature = "top")]
         ("top", ".TH leasehold-top 1", "filter"),
         #[cfg(feature = "serve")]

@@ -12,6 +12,7 @@ mod manager_config;
 mod migrate;
 mod min_hold;
 mod on_unavailable;
+mod recipes;
 mod request_release;
 mod run;
 #[cfg(feature = "serve")]

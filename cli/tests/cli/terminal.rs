@@ -325,3 +325,19 @@ fn top_shows_new_locks_and_restores_the_terminal() {
     tty.expect("restored");
     assert!(tty.finish().1.success());
 }
+
+#[test]
+fn tables_fit_the_terminal() {
+    let fixture = Fixture::new();
+    let name = format!("start{}end", "-".repeat(200));
+    let _running = crate::recipes::start_run(&fixture, &name);
+    let saga = fixture.client().saga(&name, [leasehold::recipes::SagaStep::new("step")]);
+    let _run = leasehold::block_on(saga.start("1", None)).unwrap();
+    for command in ["ls", "jobs", "sagas"] {
+        let script = format!("stty cols 90; \"$LEASEHOLD\" {command} start");
+        let (output, _) = PtySession::start(&fixture, &script).finish();
+        assert!(output.contains("start-") && output.contains("-end "), "{output}");
+        assert!(output.lines().all(|line| line.chars().count() <= 90), "{output}");
+        assert!(fixture.run([command]).stdout_text().contains(&name), "a pipe gets the whole name");
+    }
+}
