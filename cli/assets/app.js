@@ -4,82 +4,111 @@ import { confirmAction } from "./actions.js";
 import { get, isSignedIn, signIn } from "./api.js";
 import { charts } from "./charts.js";
 import { $, badge, empty, h, render } from "./dom.js";
-import { timeOfDay, visible } from "./format.js";
+import { count, sentence } from "./format.js";
 import { graphView } from "./graph.js";
 import { lockDetails, locksView } from "./locks.js";
 import { alertsView, auditView, policiesView } from "./operations.js";
+import { jobsView, sagasView } from "./recipes.js";
 import { link, route } from "./route.js";
+import { showStatus } from "./status.js";
+
+const OVERVIEW_INTERVAL_MS = 1000;
 
 /** Each view's title, its loader, and the milliseconds between its refreshes. */
 const VIEWS = new Map([
   ["", ["Locks", locksView, 1000]],
   ["graph", ["Wait-for graph", graphView, 1000]],
+  ["jobs", ["Jobs", jobsView, 1000]],
+  ["sagas", ["Sagas", sagasView, 1000]],
   ["audit", ["Audit log", auditView, 2000]],
   ["alerts", ["Alerts", alertsView, 15_000]],
   ["policies", ["Policies", policiesView, 2000]],
 ]);
 
 const [details, search, signInDialog] = [$("#details"), $("#search"), $("#sign-in")];
-/** Numbers the refreshes, so that a slow response cannot overwrite a later one. */
-let latest = 0;
-let timer;
+/** The last overview, with the time of its request, and the `failure` of a later request. */
+let overview = {};
+/** The route for which the view's content was loaded. */
+let shownRoute;
 
-async function refresh() {
-  clearTimeout(timer);
-  if (document.hidden) return;
-  const [id, current] = [++latest, route()];
-  const view = VIEWS.has(current.view) ? current.view : "";
-  const [, load, interval] = VIEWS.get(view);
-  showNavigation(view, current);
-  const [overview, content] = await Promise.all([
-    get("overview").catch((failure) => ({ failure })),
-    load(current).catch((error) => error),
-  ]);
-  const lock = current.lock && !overview.failure && (await lockDetails(current.lock, overview));
-  if (id !== latest) return;
-  if (overview.failure?.code === "UNAUTHENTICATED") return askForToken();
+/**
+ * Returns a function that runs `step` now, and again after the milliseconds that it returns. `step`
+ * receives a function that tells whether a later run has begun, whose result it must not overwrite.
+ */
+function repeating(step) {
+  let latest = 0;
+  let timer;
+  return async function run() {
+    clearTimeout(timer);
+    if (document.hidden) return;
+    const id = ++latest;
+    const delay = await step(() => id !== latest);
+    if (delay) timer = setTimeout(run, delay);
+  };
+}
+
+const refreshOverview = repeating(async (isSuperseded) => {
+  const requestedAt = Date.now();
+  const response = await get("overview").catch((failure) => ({ failure }));
+  if (isSuperseded()) return;
+  if (response.failure?.code === "UNAUTHENTICATED") return askForToken();
   signInDialog.close();
-  showOverview(overview);
-  render($("#view"), content instanceof Error ? explain(content, overview) : content);
+  overview = response.failure ? { ...overview, ...response } : { ...response, requestedAt };
+  showStatus(overview);
+  showNavigation();
+  if (response.history?.length > 0) render($("#charts"), charts(response.history));
+  return OVERVIEW_INTERVAL_MS;
+});
+
+const refreshView = repeating(async (isSuperseded) => {
+  const current = route();
+  const [, load, interval] = VIEWS.get(currentView());
+  showNavigation();
+  const content = await load(current).catch((error) => error);
+  const lock = current.lock && overview.stores && (await lockDetails(current.lock, overview));
+  if (isSuperseded() || content.code === "UNAUTHENTICATED") return;
+  showContent(content, link({ lock: "" }));
   if (lock) render(details, lock);
   if (lock && !details.open) details.showModal();
   if (!lock) details.close();
-  timer = setTimeout(refresh, interval);
+  return interval;
+});
+
+function refresh() {
+  refreshOverview();
+  refreshView();
+}
+
+const currentView = () => (VIEWS.has(route().view) ? route().view : "");
+
+/** If the server does not respond, the old content stays, and the header shows its age. */
+function showContent(content, contentRoute) {
+  const isError = content instanceof Error;
+  if (isError && !content.code && contentRoute === shownRoute) return;
+  shownRoute = contentRoute;
+  render($("#view"), isError ? explain(content) : content);
 }
 
 /** An outage is already described at the top of the page. */
-function explain({ code, message }, overview) {
+function explain({ code, message }) {
   const isOutage = overview.failure || code === "STORE_UNAVAILABLE";
   return empty(isOutage ? "Waiting for the connection to be restored." : sentence(message));
 }
 
-const sentence = (message) =>
-  `${visible(message).replace(/^(?!leasehold)./, (c) => c.toUpperCase())}.`;
-
-function showNavigation(view, current) {
-  const tab = ([key, [title]]) =>
-    h("a", { href: link({ view: key }), "aria-current": key === view && "page" }, title);
+function showNavigation() {
+  const view = currentView();
+  const tab = ([key, [title]]) => {
+    const problems = overview.needs_attention?.[key];
+    return h(
+      "a",
+      { href: link({ view: key }), "aria-current": key === view && "page" },
+      title,
+      problems > 0 && [" ", badge("red", count(problems))],
+    );
+  };
   render($("#tabs"), [...VIEWS].map(tab));
   search.hidden = view !== "";
-  if (document.activeElement !== search) search.value = current.search ?? "";
-}
-
-function showOverview({ failure, error, stores = {}, history }) {
-  const problem = failure
-    ? ["No connection", failure.message]
-    : error && ["The store is unreachable", error];
-  const urls = Object.values(stores).map(visible).join(", ");
-  const state = problem
-    ? badge("red", failure ? "offline" : "unreachable")
-    : badge("green", "live");
-  const scanned = history && `last scan at ${timeOfDay(history.at(-1).at_ms)}`;
-  render($("#connection"), h("code", { title: urls }, urls), h("span", { title: scanned }, state));
-  render(
-    $("#problem"),
-    problem && [h("strong", {}, problem[0]), h("div", {}, sentence(problem[1]))],
-  );
-  $("#charts").classList.toggle("stale", !history);
-  if (history) render($("#charts"), charts(history));
+  if (document.activeElement !== search) search.value = route().search ?? "";
 }
 
 function askForToken() {
@@ -96,7 +125,7 @@ signInDialog.addEventListener("submit", (event) => {
 
 search.addEventListener("input", () => {
   history.replaceState(null, "", link({ search: search.value, page: "" }));
-  refresh();
+  refreshView();
 });
 
 function closeDetails() {
@@ -113,6 +142,7 @@ document.addEventListener("click", ({ target, clientX }) => {
   else if (button?.matches("[data-close]")) button.closest("dialog").close();
 });
 
-addEventListener("hashchange", refresh);
+addEventListener("hashchange", refreshView);
 document.addEventListener("visibilitychange", refresh);
+setInterval(() => showStatus(overview), OVERVIEW_INTERVAL_MS);
 refresh();

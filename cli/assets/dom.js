@@ -49,15 +49,22 @@ export const badge = (tone, text) => h("span", { class: `badge ${tone}` }, text)
 
 export const muted = (...text) => h("span", { class: "muted" }, text);
 
+export const note = (...text) => h("div", { class: "note" }, text);
+
 export const empty = (text) => h("p", { class: "empty" }, text);
 
 /** Creates a table. Each column is `[class, heading]`, and each row is a list of cells. */
 export function table(name, columns, rows) {
+  // A narrow layout has no row of headings, and shows them in the cells instead.
+  const attributes = ([style, heading]) => ({
+    class: style,
+    "data-heading": typeof heading === "string" && heading,
+  });
   const row = (tag, cells) =>
     h(
       "tr",
       {},
-      cells.map((cell, index) => h(tag, { class: columns[index][0] }, cell)),
+      cells.map((cell, index) => h(tag, attributes(columns[index]), cell)),
     );
   return h(
     "table",

@@ -7,6 +7,12 @@ export const visible = (text) =>
     (c) => `\\u{${c.codePointAt(0).toString(16)}}`,
   );
 
+/** Capitalizes a message from the server, and ends it with a full stop. */
+export const sentence = (message) =>
+  `${visible(message).replace(/^(?!leasehold)./, (c) => c.toUpperCase())}.`;
+
+export const words = (code) => visible(code).replaceAll("_", " ");
+
 export const count = (number) => number.toLocaleString("en");
 
 export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;

@@ -23,15 +23,17 @@ const ttl = ({ remaining_ttl_ms: ms }) => (ms === 0 ? badge("red", "expired") : 
 export async function locksView({ search = "", sort = "waiters", reverse = "", page }) {
   const index = Math.max(0, Number.parseInt(page) || 0);
   const offset = index * PAGE_SIZE;
-  const { total, locks } = await get("locks", {
+  const { stores, total, locks } = await get("locks", {
     search,
     sort,
     reverse: !!reverse,
     offset,
     limit: PAGE_SIZE,
   });
-  if (total === 0)
-    return empty(search ? "No locks match the search." : "No locks have holders or waiters.");
+  if (total === 0) {
+    const scope = stores.some(({ state }) => state !== "ok") ? " in the stores that respond" : "";
+    return empty(`No locks${scope} ${search ? "match the search" : "have holders or waiters"}.`);
+  }
 
   const heading = (text, key) => {
     const isDescending = ["held", "waiters"].includes(key) !== !!reverse;

@@ -1,14 +1,11 @@
 // The audit log, the history of alerts, and the policies.
 
 import { get } from "./api.js";
-import { badge, empty, h, muted, table } from "./dom.js";
-import { clientName, dateTime, duration, plural, visible } from "./format.js";
+import { badge, empty, h, muted, note, table } from "./dom.js";
+import { clientName, dateTime, duration, plural, sentence, visible, words } from "./format.js";
 import { lockLink } from "./locks.js";
 
 const TONES = { released: "green", force_released: "amber", failed: "red", denied: "red" };
-
-const words = (code) => visible(code).replaceAll("_", " ");
-const note = (...text) => h("div", { class: "note" }, text);
 
 export async function auditView() {
   const { events } = await get("audit");
@@ -44,8 +41,10 @@ function withoutFinishedStarts(events) {
 }
 
 export async function alertsView() {
-  const { alerts } = await get("alerts");
-  if (alerts.length === 0) return empty("No alerts fired in the last 24 hours.");
+  const { alerts, history_error } = await get("alerts");
+  const notice = history_error && h("p", { class: "notice muted" }, sentence(history_error));
+  if (alerts.length === 0)
+    return [notice, empty(notice ? "No job is overdue." : "No alerts fired in the last 24 hours.")];
   const columns = [
     ["time", "Started"],
     ["lock", "Alert"],
@@ -60,7 +59,7 @@ export async function alertsView() {
       ? badge("red", "firing")
       : [badge("green", "resolved"), note(dateTime(ended_ms))],
   ]);
-  return table("stacked", columns, rows);
+  return [notice, table("stacked", columns, rows)];
 }
 
 export async function policiesView() {

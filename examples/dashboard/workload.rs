@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
+use leasehold::recipes::{SagaFailure, SagaStep, Schedule};
 use leasehold::{Client, Lease, Lock, Result};
 use tokio::time::sleep;
 
@@ -19,6 +20,8 @@ pub(crate) const ROLES: &[&str] = &[
     "import",
     "transfer to bob",
     "transfer to alice",
+    "sync",
+    "orders",
 ];
 
 /// Short, so that a holder notices a force release soon.
@@ -36,6 +39,8 @@ pub(crate) async fn run(role: &str, url: &str) -> Result<(), Box<dyn Error>> {
             "import" => import(lock("import:suppliers")).await,
             "transfer to bob" => transfer(lock("account:alice"), lock("account:bob")).await,
             "transfer to alice" => transfer(lock("account:bob"), lock("account:alice")).await,
+            "sync" => sync(&client).await,
+            "orders" => orders(&client).await,
             _ => return Err(format!("unknown role {role:?}").into()),
         };
         if let Err(error) = result {
@@ -83,6 +88,26 @@ async fn transfer(from: Lock, to: Lock) -> Result<()> {
         to = to.acquire() => to.map(drop),
         _ = from.lost() => Ok(()),
     }
+}
+
+/// Runs a job that sometimes takes longer than its period.
+async fn sync(client: &Client) -> Result<()> {
+    let job = client.scheduled("sync:prices", Schedule::every(Duration::from_secs(10))?);
+    job.run(async |_| work(25_000).await).await
+}
+
+/// Leaves one saga failed, and one abandoned.
+async fn orders(client: &Client) -> Result<()> {
+    let saga = client.saga("order", ["charge", "ship"].map(SagaStep::new));
+    let run = saga.start("order-1", None).await?;
+    let failing = run.drive(async |task| match (task.step(), task.is_compensation()) {
+        ("ship", false) => Err(SagaFailure::permanent("the address is unknown")),
+        ("charge", true) => Err(SagaFailure::permanent("the refund was refused")),
+        _ => Ok(None),
+    });
+    failing.await?;
+    saga.start("order-2", None).await?.release().await;
+    std::future::pending().await
 }
 
 async fn work(max_millis: u64) -> Result<()> {

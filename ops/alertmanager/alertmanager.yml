@@ -18,8 +18,8 @@ route:
       repeat_interval: 1h
 
 inhibit_rules:
-  # An outage of the store explains every other alert.
-  - source_matchers: [alertname = "LeaseholdStoreUnreachable"]
+  # An outage of all stores explains every other alert.
+  - source_matchers: [alertname = "LeaseholdStoreUnreachable", outage = "total"]
     target_matchers: [alertname =~ "Leasehold.+", alertname != "LeaseholdStoreUnreachable"]
   # A stuck holder explains the symptoms in its own group.
   - source_matchers: [alertname = "LeaseholdStuckHolder"]

@@ -2,12 +2,18 @@
 groups:
   - name: leasehold.alerts
     rules:
+      # Only a total outage inhibits other alerts, because those do not say which store they concern.
       - alert: LeaseholdStoreUnreachable
-        expr: max by (job) (leasehold_store_reachable) == 0
+        expr: |
+          label_replace(
+            max by (job, store) (leasehold_store_reachable) == 0 unless on (job) leasehold_store_reachable == 1,
+            "outage", "total", "", ""
+          )
+          or on (job, store) max by (job, store) (leasehold_store_reachable) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The lock store does not respond.
+          summary: The lock store {{ $labels.store }} does not respond.
           runbook: runbook.md#leaseholdstoreunreachable
 
       # A long hold is an incident only if it blocks another caller.
@@ -39,6 +45,15 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the acquires in {{ $labels.group }} fail."
           runbook: runbook.md#leaseholdhighfailurerate
+
+      # `leasehold serve` reads this from the job's record, so it also fires if no process runs the job.
+      - alert: LeaseholdJobOverdue
+        expr: max by (store, job_name) (leasehold_store_job_overdue_seconds) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The job {{ $labels.job_name }} should have started {{ $value | humanizeDuration }} ago.
+          runbook: runbook.md#leaseholdjoboverdue
 
       - alert: LeaseholdLeasesLost
         expr: sum by (group, reason) (increase(leasehold_losses_total{reason!~"shutdown|store_recovered"}[10m])) > 0

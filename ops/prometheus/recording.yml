@@ -30,7 +30,7 @@ groups:
 
       # The next two use the clients' view and the store's, whichever is available and larger.
       - record: group:leasehold_waiters:max
-        expr: max by (group) (sum by (group) (leasehold_waiters) or leasehold_store_waiters)
+        expr: max by (group) (sum by (group) (leasehold_waiters) or sum without (store) (leasehold_store_waiters))
 
       - record: group:leasehold_longest_hold_seconds:max
         expr: max by (group) (leasehold_longest_hold_seconds or leasehold_store_longest_hold_seconds)

@@ -4,20 +4,41 @@ evaluation_interval: 1m
 group_eval_order: [leasehold.recording, leasehold.baseline, leasehold.alerts]
 
 tests:
-  - name: the store is unreachable only if no instance reaches it
+  - name: a store is unreachable only if no instance reaches it, and the outage is total if all stores are
     input_series:
-      - { series: 'leasehold_store_reachable{job="bad",instance="a"}', values: 1 0x5 }
-      - { series: 'leasehold_store_reachable{job="good",instance="a"}', values: 1 0x5 }
-      - { series: 'leasehold_store_reachable{job="good",instance="b"}', values: 1x6 }
+      - { series: 'leasehold_store_reachable{job="bad",store="main",instance="a"}', values: 1 0x5 }
+      - { series: 'leasehold_store_reachable{job="partial",store="main",instance="a"}', values: 1x6 }
+      - { series: 'leasehold_store_reachable{job="partial",store="other",instance="a"}', values: 1 0x5 }
+      - { series: 'leasehold_store_reachable{job="good",store="main",instance="a"}', values: 1 0x5 }
+      - { series: 'leasehold_store_reachable{job="good",store="main",instance="b"}', values: 1x6 }
     alert_rule_test:
       - { eval_time: 1m, alertname: LeaseholdStoreUnreachable }
       - eval_time: 3m
         alertname: LeaseholdStoreUnreachable
         exp_alerts:
-          - exp_labels: { job: bad, severity: critical }
+          - exp_labels: { job: bad, store: main, outage: total, severity: critical }
             exp_annotations:
-              summary: The lock store does not respond.
+              summary: The lock store main does not respond.
               runbook: runbook.md#leaseholdstoreunreachable
+          - exp_labels: { job: partial, store: other, severity: critical }
+            exp_annotations:
+              summary: The lock store other does not respond.
+              runbook: runbook.md#leaseholdstoreunreachable
+
+  - name: a job stays overdue until it is retired, unlike one that is briefly late
+    input_series:
+      - { series: 'leasehold_store_job_overdue_seconds{store="main",job_name="bad",instance="a"}', values: 0+60x10 stale }
+      - { series: 'leasehold_store_job_overdue_seconds{store="main",job_name="bad",instance="b"}', values: 0+60x10 stale }
+      - { series: 'leasehold_store_job_overdue_seconds{store="main",job_name="good",instance="a"}', values: 0x7 60 120 180 0 }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: LeaseholdJobOverdue
+        exp_alerts:
+          - exp_labels: { store: main, job_name: bad, severity: warning }
+            exp_annotations:
+              summary: The job bad should have started 10m 0s ago.
+              runbook: runbook.md#leaseholdjoboverdue
+      - { eval_time: 12m, alertname: LeaseholdJobOverdue }
 
   - name: a long hold needs a blocked caller, in any process or in the store's view
     input_series:
@@ -100,11 +121,12 @@ tests:
         expr: *firing
         exp_samples: [{ labels: '{alertname="LeaseholdHighWait",group="bad"}', value: 1 }]
 
-  - name: a queue grows over several processes, unlike a long but steady one
+  - name: a queue grows over several processes or stores, unlike a long but steady one
     input_series:
       - { series: 'leasehold_waiters{group="bad",instance="a"}', values: 0+1x25 }
       - { series: 'leasehold_waiters{group="bad",instance="b"}', values: 0+1x25 }
-      - { series: 'leasehold_store_waiters{group="bad-store",instance="c"}', values: 0+2x25 }
+      - { series: 'leasehold_store_waiters{group="bad-store",store="a",instance="c"}', values: 0+1x25 }
+      - { series: 'leasehold_store_waiters{group="bad-store",store="b",instance="c"}', values: 0+1x25 }
       - { series: 'leasehold_waiters{group="good",instance="a"}', values: 500x25 }
     promql_expr_test:
       - eval_time: 25m

@@ -84,8 +84,9 @@ def test_dashboard_lists_the_groups(stack: Stack) -> None:
 def test_inhibition(stack: Stack) -> None:
     url = f"http://{stack.alertmanager}/api/v2/alerts"
 
-    def fire(*alerts: tuple[str, str]) -> None:
-        fetch(url, [{"labels": {"alertname": name, "group": group}} for name, group in alerts])
+    def fire(*alerts: tuple[str, str], **extra: str) -> None:
+        labels = ({"alertname": name, "group": group, **extra} for name, group in alerts)
+        fetch(url, [{"labels": it} for it in labels])
 
     def notified() -> set[tuple[str, str]]:
         labels = (alert["labels"] for alert in json.loads(fetch(f"{url}?inhibited=false")))
@@ -98,4 +99,6 @@ def test_inhibition(stack: Stack) -> None:
     eventually(lambda: notified() == {stuck, elsewhere}, "the stuck holder to inhibit its group")
     outage = ("LeaseholdStoreUnreachable", "a")
     fire(outage)
+    eventually(lambda: notified() == {stuck, elsewhere, outage}, "one store to inhibit nothing")
+    fire(outage, outage="total")
     eventually(lambda: notified() == {outage}, "the outage to inhibit all alerts")

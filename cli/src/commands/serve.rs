@@ -52,10 +52,10 @@ pub(crate) fn execute(args: ServeArgs, store: Option<&OsStr>) -> Result<Exit, Fa
     let prometheus = prometheus.as_deref().map(Prometheus::new).transpose()?;
     let audit = crate::store::audit_path(args.audit);
     let monitor = Monitor::new(&args.monitor, store, audit.as_deref(), String::new())?;
-    let app = App::new(&monitor, access, args.group, audit, prometheus)?;
+    let app = App::new(monitor, access, args.group, audit, prometheus)?;
     // The workers serve requests, and this thread scans, so a slow scan does not delay a response.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|cause| Failure::system("failed to start the server", cause))?;
-    runtime.block_on(serve::run(args.listen, app, monitor))
+    runtime.block_on(serve::run(args.listen, app))
 }

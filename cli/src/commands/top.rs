@@ -27,10 +27,9 @@ pub(crate) struct TopArgs {
 }
 
 pub(crate) fn execute(args: TopArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
-    let mut monitor = Monitor::new(&args.monitor, store, None, args.prefix)?;
+    let monitor = Monitor::new(&args.monitor, store, None, args.prefix)?;
     if !std::io::stdout().is_terminal() {
         return Err(Failure::new(code::USAGE, "top needs a terminal: use `leasehold ls` instead"));
     }
-    let snapshot = leasehold::block_on(monitor.scan())?;
-    crate::supervise::event_loop()?.block_on(crate::top::run(monitor, snapshot))
+    crate::supervise::event_loop()?.block_on(crate::top::run(&monitor))
 }

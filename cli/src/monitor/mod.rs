@@ -1,21 +1,31 @@
 //! Scans stores periodically, for `top` and `serve`.
+//!
+//! Each store has its own loop, so a store that fails or hangs neither hides nor delays the others.
 
 mod query;
+mod scan;
 mod snapshot;
 mod tracker;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::future::join_all;
 use leasehold::manager::{Config, Manager, Permissions, StoreLockInfo};
 use leasehold::raw::Env;
+use leasehold::recipes::{JobInfo, SagaInfo};
+use tokio::sync::Notify;
 
 use crate::exit::{Failure, code};
 use crate::{store, value_parsers};
 pub(crate) use query::{Sort, select};
+pub(crate) use scan::{Scan, ScanState, Scans, any_in_state, describe_errors, items};
 pub(crate) use snapshot::{Holder, LockState, Snapshot, Totals, Waiter, mode_name};
 use tracker::Tracker;
 
@@ -27,6 +37,9 @@ pub(crate) const LEADER_LOCK: &str = "leasehold-operations";
 const PAGE_SIZE: u32 = 1000;
 /// The pause after a scan is at least this multiple of its duration, to limit the store's load.
 const PAUSE_FACTOR: u32 = 2;
+/// Jobs and sagas are scanned this many times less often than locks, because each of their records is
+/// read, including those of finished sagas.
+const RECIPE_SLOWDOWN: u32 = 5;
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -56,7 +69,7 @@ impl MonitorArgs {
     }
 }
 
-/// Takes snapshots of the locks that are in use.
+/// Scans the stores of a configuration.
 pub(crate) struct Monitor {
     pub(crate) manager: Manager,
     /// The URL of each store, without credentials.
@@ -64,8 +77,7 @@ pub(crate) struct Monitor {
     pub(crate) interval: Duration,
     pub(crate) env: Env,
     prefix: String,
-    tracker: Tracker,
-    last_scan_duration: Duration,
+    rescan: Notify,
 }
 
 impl Monitor {
@@ -92,19 +104,87 @@ impl Monitor {
             interval,
             env: leasehold::raw::default_env()?,
             prefix,
-            tracker: Tracker::default(),
-            last_scan_duration: Duration::ZERO,
+            rescan: Notify::new(),
         })
     }
 
-    /// Reads every lock that has a holder or a waiter.
-    pub(crate) async fn scan(&mut self) -> leasehold::Result<Snapshot> {
-        self.last_scan_duration = Duration::ZERO;
-        let started = self.env.now();
+    /// Returns the state before the first scan.
+    pub(crate) fn pending<T>(&self) -> Scans<T> {
+        self.stores.keys().map(|store| (store.clone(), Scan::default())).collect()
+    }
+
+    /// Starts the next scans early, so that the effect of an action appears immediately.
+    pub(crate) fn rescan(&self) {
+        self.rescan.notify_waiters();
+    }
+
+    /// Calls `publish` after each scan of a store's locks.
+    pub(crate) async fn watch_locks(&self, publish: impl Fn(Snapshot)) -> Infallible {
+        let trackers = RefCell::new(BTreeMap::<String, Tracker>::new());
+        let scan = async |store: &str| {
+            let started = self.env.now();
+            let locks = self.list_locks(store).await?;
+            let finished = self.env.timestamp();
+            let locks = locks.into_iter().map(|found| (found.store, found.lock));
+            let mut trackers = trackers.borrow_mut();
+            let tracker = trackers.entry(store.to_owned()).or_default();
+            let locks = tracker.observe(locks, started..finished.now, finished.wall());
+            Ok(locks.into_iter().map(Arc::new).collect())
+        };
+        self.watch(1, scan, |scans| publish(Snapshot::new(scans))).await
+    }
+
+    /// Calls `publish` after each scan of a store's jobs.
+    pub(crate) async fn watch_jobs(&self, publish: impl Fn(Scans<JobInfo>)) -> Infallible {
+        let scan = async |store: &str| self.manager.list_jobs_in(store).await;
+        self.watch(RECIPE_SLOWDOWN, scan, publish).await
+    }
+
+    /// Calls `publish` after each scan of a store's sagas. It omits the completed and compensated ones.
+    pub(crate) async fn watch_sagas(&self, publish: impl Fn(Scans<SagaInfo>)) -> Infallible {
+        let scan = async |store: &str| {
+            let mut sagas = self.manager.list_sagas_in(store).await?;
+            sagas.retain(|saga| !saga.is_settled());
+            Ok(sagas)
+        };
+        self.watch(RECIPE_SLOWDOWN, scan, publish).await
+    }
+
+    async fn watch<T: Clone>(
+        &self,
+        slowdown: u32,
+        scan: impl AsyncFn(&str) -> leasehold::Result<Vec<T>>,
+        publish: impl Fn(Scans<T>),
+    ) -> Infallible {
+        let scans = RefCell::new(self.pending());
+        let watch_store = async |store: &String| -> Infallible {
+            loop {
+                // An action during the scan may come too late for it, so it must cause another.
+                let rescan = self.rescan.notified();
+                let started = self.env.now();
+                let result = scan(store).await;
+                let finished = self.env.now();
+                // A timeout is no sign of load, and a long pause would hide the store's recovery.
+                let busy = if result.is_ok() { finished.since(started) } else { Duration::ZERO };
+                scans.borrow_mut().entry(store.clone()).or_default().update(started, result);
+                publish(scans.borrow().clone());
+                let pause = self.interval.max(busy * PAUSE_FACTOR) * slowdown;
+                tokio::select! {
+                    () = self.env.sleep_until(finished + pause) => {}
+                    () = rescan => {}
+                }
+            }
+        };
+        join_all(self.stores.keys().map(&watch_store)).await;
+        std::future::pending().await
+    }
+
+    /// Reads every lock in `store` that has a holder or a waiter.
+    async fn list_locks(&self, store: &str) -> leasehold::Result<Vec<StoreLockInfo>> {
         let mut locks: Vec<StoreLockInfo> = Vec::new();
         loop {
             let after = locks.last().map(|found| &found.lock.name);
-            let page = self.manager.list(&self.prefix, after, PAGE_SIZE).await?;
+            let page = self.manager.list_in(store, &self.prefix, after, PAGE_SIZE).await?;
             let is_last_page = page.len() < PAGE_SIZE as usize;
             locks.extend(page);
             if is_last_page {
@@ -112,16 +192,7 @@ impl Monitor {
             }
         }
         locks.retain(|found| found.lock.name.as_str() != LEADER_LOCK);
-        let finished = self.env.timestamp();
-        self.last_scan_duration = finished.now.since(started);
-        let locks = locks.into_iter().map(|found| (found.store, found.lock));
-        Ok(self.tracker.observe(locks, started..finished.now, finished.wall()))
-    }
-
-    /// Waits until the next scan is due.
-    pub(crate) async fn pause(&self) {
-        let pause = self.interval.max(self.last_scan_duration * PAUSE_FACTOR);
-        self.env.sleep_until(self.env.now() + pause).await;
+        Ok(locks)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Searches and sorts the locks of a snapshot.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::ClientInfo;
@@ -30,8 +31,9 @@ pub(crate) fn select<'s>(
     reverse: bool,
 ) -> Vec<&'s LockState> {
     let search = search.to_lowercase();
+    let locks = snapshot.locks.iter().map(Arc::as_ref);
     let mut locks: Vec<_> =
-        snapshot.locks.iter().filter(|lock| search.is_empty() || matches(lock, &search)).collect();
+        locks.filter(|lock| search.is_empty() || matches(lock, &search)).collect();
     match sort {
         Sort::Name => {}
         Sort::Held => locks.sort_by_key(|lock| Reverse(lock.longest_hold())),

@@ -1,16 +1,18 @@
-//! The result of one scan.
+//! The locks of all stores, as of their latest scans.
 
-use std::time::{Duration, SystemTime};
+use std::sync::Arc;
+use std::time::Duration;
 
 use leasehold::{HolderInfo, LockMode, Name, WaiterInfo};
 
+use super::{ScanState, Scans, items};
+
 /// The locks that have holders or waiters. Each lock is consistent, but they are read in turn.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Snapshot {
-    /// The end of the scan.
-    pub(crate) at: SystemTime,
-    /// Sorted by name.
-    pub(crate) locks: Vec<LockState>,
+    pub(crate) stores: Scans<Arc<LockState>>,
+    /// The locks of the stores whose latest scan succeeded, sorted by name.
+    pub(crate) locks: Vec<Arc<LockState>>,
 }
 
 #[derive(Debug)]
@@ -54,16 +56,21 @@ pub(crate) struct Totals {
     pub(crate) longest_wait: Duration,
 }
 
-impl Default for Snapshot {
-    fn default() -> Self {
-        Self { at: SystemTime::UNIX_EPOCH, locks: Vec::new() }
-    }
-}
-
 impl Snapshot {
+    pub(crate) fn new(stores: Scans<Arc<LockState>>) -> Self {
+        let mut locks: Vec<_> = items(&stores).map(|(_, lock)| Arc::clone(lock)).collect();
+        locks.sort_by(|one, other| one.name.cmp(&other.name));
+        Self { stores, locks }
+    }
+
+    /// Returns whether the snapshot has the locks of `store`.
+    pub(crate) fn covers(&self, store: &str) -> bool {
+        self.stores.get(store).is_some_and(|scan| scan.state() == ScanState::Ok)
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&LockState> {
         let index = self.locks.binary_search_by(|lock| lock.name.as_str().cmp(name)).ok()?;
-        self.locks.get(index)
+        self.locks.get(index).map(Arc::as_ref)
     }
 
     pub(crate) fn totals(&self) -> Totals {

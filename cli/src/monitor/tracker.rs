@@ -13,7 +13,7 @@ use leasehold::internal::from_micros;
 use leasehold::raw::BootTime;
 use leasehold::{HolderInfo, LockInfo, Name};
 
-use super::{Holder, LockState, Snapshot, Waiter};
+use super::{Holder, LockState, Waiter};
 
 /// Identifies a lease by lock, fencing token and request time. Readers share a token.
 type LeaseKey = (Name, Option<u64>, Option<SystemTime>);
@@ -34,13 +34,13 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// Creates the snapshot of `locks`, each with its store, which were read during `scan`. It ended at `wall`.
+    /// Describes `locks`, each with its store, which were read during `scan`. It ended at `wall`.
     pub(super) fn observe(
         &mut self,
         locks: impl IntoIterator<Item = (String, LockInfo)>,
         scan: Range<BootTime>,
         wall: SystemTime,
-    ) -> Snapshot {
+    ) -> Vec<LockState> {
         let previous = std::mem::take(&mut self.leases);
         // A lease that the previous scan did not find was granted after that scan started.
         let max_age = self.previous_scan_start.replace(scan.start).map(|it| scan.end.since(it));
@@ -74,7 +74,7 @@ impl Tracker {
                 waiter_count: lock.waiter_count,
             }
         });
-        Snapshot { at: wall, locks: locks.collect() }
+        locks.collect()
     }
 }
 
@@ -121,9 +121,8 @@ mod tests {
         let mut lock = LockInfo::free(&Name::new("x").unwrap());
         lock.holder = Some(holder);
         let now = BootTime::from_nanos(second * 1_000_000_000);
-        let snapshot =
-            tracker.observe([(String::new(), lock)], now..now, from_micros(micros(second)));
-        let holder = &snapshot.locks[0].holders[0];
+        let locks = tracker.observe([(String::new(), lock)], now..now, from_micros(micros(second)));
+        let holder = &locks[0].holders[0];
         (holder.held_for.as_secs(), holder.observed_for.as_secs())
     }
 

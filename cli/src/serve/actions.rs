@@ -53,7 +53,7 @@ pub(super) async fn request_release(
         Duration::from_millis(action.grace_period_ms.unwrap_or(DEFAULT_GRACE_PERIOD_MS)),
     )
     .fencing_token(action.fencing_token);
-    let manager = app.manager.clone();
+    let manager = app.monitor.manager.clone();
     complete(app, async move {
         Ok(match manager.request_release(&action.name, &options).await? {
             RequestReleaseResult::NotHeld => AuditOutcome::NotHeld,
@@ -76,7 +76,7 @@ pub(super) async fn force_release(
     }
     let options =
         ForceReleaseOptions::because(action.reason(peer)?).fencing_token(action.fencing_token);
-    let manager = app.manager.clone();
+    let manager = app.monitor.manager.clone();
     complete(app, async move {
         Ok(match manager.force_release(&action.name, &options).await? {
             ForceReleaseResult::NotHeld => AuditOutcome::NotHeld,
@@ -94,7 +94,7 @@ async fn complete(
     action: impl Future<Output = leasehold::Result<AuditOutcome>> + Send + 'static,
 ) -> ApiResult {
     let outcome = tokio::spawn(action).await;
-    app.rescan.notify_one();
+    app.monitor.rescan();
     let outcome = outcome.map_err(|cause| ApiError::internal(cause.to_string()))??;
     Ok(Json(json!({ "outcome": outcome })))
 }

@@ -1,4 +1,5 @@
-//! `/api/alerts`: the alerts that fired in the last day, from Prometheus's `ALERTS` series.
+//! `/api/alerts`: the jobs that are overdue, and the alerts that fired in the last day according to
+//! Prometheus's `ALERTS` series.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -8,16 +9,18 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use leasehold::internal::to_micros;
 use reqwest::{Client, Url};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::error::ApiResult;
-use super::{ApiError, App};
+use super::App;
 use crate::exit::{Failure, code};
+use crate::monitor;
 
+/// The name of the rule in `ops/prometheus/alerts.yml`.
+const JOB_OVERDUE: &str = "LeaseholdJobOverdue";
 const RANGE_SECS: u64 = 24 * 3600;
 const STEP_SECS: u64 = 60;
 const MAX_ALERTS: usize = 200;
@@ -89,21 +92,46 @@ impl Prometheus {
     }
 }
 
-pub(super) async fn get(State(app): State<Arc<App>>) -> ApiResult {
-    let prometheus = app.prometheus.as_ref().ok_or_else(|| {
-        ApiError::not_configured(
-            "there is no alert history: start the server with --prometheus URL",
-        )
-    })?;
-    let now = app.env.timestamp().wall_us / 1_000_000;
-    let series = prometheus.firing(now).await.map_err(|cause| {
-        let message = format!("failed to query Prometheus: {}", describe(cause));
-        ApiError::new(StatusCode::BAD_GATEWAY, "PROMETHEUS_FAILED", message)
-    })?;
-    let mut alerts: Vec<_> = series.into_iter().flat_map(|it| periods(it, now)).collect();
+impl Alert {
+    /// Returns whether this alert is firing for the same reason as `other`, which may have fewer labels.
+    fn covers(&self, other: &Self) -> bool {
+        self.ended_ms.is_none()
+            && self.name == other.name
+            && other.labels.iter().all(|(key, value)| self.labels.get(key) == Some(value))
+    }
+}
+
+pub(super) async fn get(State(app): State<Arc<App>>) -> Json<Value> {
+    let (mut alerts, history_error) = match history(&app).await {
+        Ok(alerts) => (alerts, None),
+        Err(message) => (Vec::new(), Some(message)),
+    };
+    let mut overdue = overdue_jobs(&app);
+    overdue.retain(|job| !alerts.iter().any(|alert| alert.covers(job)));
+    alerts.extend(overdue);
     alerts.sort_by_key(|alert| (alert.ended_ms.is_some(), Reverse(alert.started_ms)));
     alerts.truncate(MAX_ALERTS);
-    Ok(Json(json!({ "alerts": alerts })))
+    Json(json!({ "alerts": alerts, "history_error": history_error }))
+}
+
+async fn history(app: &App) -> Result<Vec<Alert>, String> {
+    let prometheus = (app.prometheus.as_ref())
+        .ok_or("there is no alert history: start the server with --prometheus URL")?;
+    let now = app.monitor.env.timestamp().wall_us / 1_000_000;
+    let series = (prometheus.firing(now).await)
+        .map_err(|cause| format!("failed to query Prometheus: {}", describe(cause)))?;
+    Ok(series.into_iter().flat_map(|series| periods(series, now)).collect())
+}
+
+fn overdue_jobs(app: &App) -> Vec<Alert> {
+    let scans = app.jobs.borrow();
+    let alerts = monitor::items(&scans).filter_map(|(store, job)| {
+        let started_ms = to_micros(job.overdue_since?) / 1000;
+        let labels = [("store", store), ("job_name", job.name.as_str())];
+        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        Some(Alert { name: JOB_OVERDUE.to_owned(), labels, started_ms, ended_ms: None })
+    });
+    alerts.collect()
 }
 
 /// Splits a series at its gaps. `end` is the Unix time of the last step.
@@ -131,6 +159,18 @@ fn describe(error: reqwest::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_firing_alert_for_the_same_job_replaces_the_servers_own() {
+        let alert = |labels: &[(&str, &str)], ended_ms| {
+            let labels = labels.iter().map(|&(key, value)| (key.into(), value.into())).collect();
+            Alert { name: JOB_OVERDUE.to_owned(), labels, started_ms: 0, ended_ms }
+        };
+        let own = alert(&[("job_name", "a")], None);
+        assert!(alert(&[("job_name", "a"), ("severity", "warning")], None).covers(&own));
+        assert!(!alert(&[("job_name", "a")], Some(1)).covers(&own));
+        assert!(!alert(&[("job_name", "b")], None).covers(&own));
+    }
 
     #[test]
     fn gap_ends_a_period_and_the_last_step_is_still_firing() {

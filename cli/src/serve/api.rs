@@ -5,15 +5,13 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::error::ApiResult;
 use super::{ApiError, App};
 use crate::json::{ClientJson, millis};
-use crate::monitor::{self, Holder, LockState, Sort, Waiter, mode_name};
-use crate::table::format_timestamp;
+use crate::monitor::{self, Holder, LockState, Scan, Scans, Sort, Waiter, mode_name};
 
 const DEFAULT_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 1000;
@@ -35,24 +33,39 @@ pub(super) struct LockQuery {
     name: String,
 }
 
-/// It needs no token, so it does not reveal the reason for a failure.
-pub(super) async fn health(State(app): State<Arc<App>>) -> (StatusCode, &'static str) {
-    match app.snapshot() {
-        Ok(_) => (StatusCode::OK, "ok\n"),
-        Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the store is unreachable\n"),
-    }
+/// It does not depend on the stores, because a supervisor must not restart the server in their outage.
+pub(super) async fn health() -> &'static str {
+    "ok\n"
 }
 
 pub(super) async fn overview(State(app): State<Arc<App>>) -> Json<Value> {
-    let (writable, error) = (app.access.allows_writes(), app.latest.borrow().clone().err());
+    let writable = app.access.allows_writes();
+    let stores = stores_json(&app, &app.locks.borrow().stores);
+    let jobs = monitor::items(&app.jobs.borrow()).filter(|(_, job)| job.needs_attention()).count();
+    let sagas =
+        monitor::items(&app.sagas.borrow()).filter(|(_, saga)| saga.needs_attention()).count();
     Json(json!({
-        "stores": app.stores,
-        "reachable": error.is_none(),
-        "error": error,
+        "stores": stores,
+        "needs_attention": { "jobs": jobs, "sagas": sagas },
         "can_request_release": writable,
-        "can_force_release": writable && app.manager.config().permissions.force_release,
+        "can_force_release": writable && app.monitor.manager.config().permissions.force_release,
         "history": app.history.to_json(),
     }))
+}
+
+/// Describes each store's latest scan, so that a caller can tell what a response lacks, and its age.
+pub(super) fn stores_json<T>(app: &App, scans: &Scans<T>) -> Value {
+    let now = app.monitor.env.now();
+    let describe = |(name, scan): (&String, &Scan<T>)| {
+        json!({
+            "name": name,
+            "url": app.monitor.stores.get(name),
+            "state": scan.state(),
+            "error": scan.error.as_ref().map(monitor::describe),
+            "age_ms": scan.read_at.map(|read_at| millis(now.since(read_at))),
+        })
+    };
+    scans.iter().map(describe).collect()
 }
 
 pub(super) async fn locks(
@@ -66,11 +79,11 @@ pub(super) async fn locks(
             "limit is {limit}; the maximum is {MAX_LIMIT}"
         )));
     }
-    let snapshot = app.snapshot()?;
+    let snapshot = app.snapshot().await?;
     let found = monitor::select(&snapshot, &search, sort, reverse);
     let page: Vec<_> = found.iter().skip(offset).take(limit).map(|it| lock_json(it, 1)).collect();
     Ok(Json(json!({
-        "scanned_at": format_timestamp(snapshot.at),
+        "stores": stores_json(&app, &snapshot.stores),
         "total": found.len(),
         "locks": page,
     })))
@@ -81,7 +94,16 @@ pub(super) async fn lock(
     query: Result<Query<LockQuery>, QueryRejection>,
 ) -> ApiResult {
     let Query(LockQuery { name }) = query?;
-    Ok(Json(match app.snapshot()?.get(&name) {
+    let snapshot = app.snapshot().await?;
+    // A lock in a store that cannot be read must not look free.
+    if let Ok(store) = app.monitor.manager.store_of(&name)
+        && !snapshot.covers(store)
+    {
+        let error = snapshot.stores.get(store).and_then(|scan| scan.error.as_ref());
+        let reason = error.map_or("it has not responded yet".to_owned(), monitor::describe);
+        return Err(ApiError::store_unavailable(format!("store {store:?}: {reason}")));
+    }
+    Ok(Json(match snapshot.get(&name) {
         Some(lock) => lock_json(lock, usize::MAX),
         None => json!({
             "name": name, "holder_count": 0, "holders": [], "waiter_count": 0, "waiters": [],
@@ -93,6 +115,7 @@ pub(super) async fn lock(
 pub(super) fn lock_json(lock: &LockState, listed: usize) -> Value {
     json!({
         "name": lock.name.as_str(),
+        "store": lock.store,
         "holder_count": lock.holder_count,
         "holders": lock.holders.iter().take(listed).map(holder_json).collect::<Value>(),
         "waiter_count": lock.waiter_count,

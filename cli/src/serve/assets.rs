@@ -18,6 +18,7 @@ const ASSETS: &[(&str, &str, &str)] = &[
     asset!("icon.svg", "image/svg+xml"),
     asset!("page.css", "text/css; charset=utf-8"),
     asset!("views.css", "text/css; charset=utf-8"),
+    asset!("recipes.css", "text/css; charset=utf-8"),
     asset!("actions.js", JAVASCRIPT),
     asset!("api.js", JAVASCRIPT),
     asset!("app.js", JAVASCRIPT),
@@ -27,7 +28,9 @@ const ASSETS: &[(&str, &str, &str)] = &[
     asset!("graph.js", JAVASCRIPT),
     asset!("locks.js", JAVASCRIPT),
     asset!("operations.js", JAVASCRIPT),
+    asset!("recipes.js", JAVASCRIPT),
     asset!("route.js", JAVASCRIPT),
+    asset!("status.js", JAVASCRIPT),
 ];
 
 pub(super) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {

@@ -14,7 +14,7 @@ use leasehold::ClientInfo;
 use serde_json::{Value, json};
 
 use super::App;
-use super::api::lock_json;
+use super::api::{lock_json, stores_json};
 use super::error::ApiResult;
 use crate::monitor::LockState;
 use crate::table::has_details;
@@ -31,18 +31,22 @@ type Process<'s> = (&'s str, u32);
 type Edge<'s> = (Process<'s>, Process<'s>);
 
 pub(super) async fn get(State(app): State<Arc<App>>) -> ApiResult {
-    let snapshot = app.snapshot()?;
+    let snapshot = app.snapshot().await?;
     let mut locks: Vec<_> = snapshot.locks.iter().filter(|lock| lock.waiter_count > 0).collect();
     let total = locks.len();
     locks.sort_by_cached_key(|lock| Reverse(lock.longest_wait()));
     locks.truncate(MAX_LOCKS);
     let edges: Vec<_> = locks.iter().flat_map(|lock| long_waits(lock)).collect();
-    let describe = |lock: &&LockState| {
+    let describe = |lock: &&Arc<LockState>| {
         let mut node = lock_json(lock, MAX_CLIENTS);
         node["in_cycle"] = long_waits(lock).any(|edge| is_in_cycle(edge, &edges)).into();
         node
     };
-    Ok(Json(json!({ "total": total, "locks": locks.iter().map(describe).collect::<Value>() })))
+    Ok(Json(json!({
+        "stores": stores_json(&app, &snapshot.stores),
+        "total": total,
+        "locks": locks.iter().map(describe).collect::<Value>(),
+    })))
 }
 
 fn long_waits(lock: &LockState) -> impl Iterator<Item = Edge<'_>> {

@@ -1,7 +1,7 @@
 //! The server of `leasehold serve`.
 //!
-//! One task scans the store, and all read requests are served from its latest snapshot. The load
-//! on the store is therefore independent of the number of dashboards and scrapers.
+//! One task scans the stores, and all read requests are served from the latest scans. The load
+//! on the stores is therefore independent of the number of dashboards and scrapers.
 
 mod access;
 mod actions;
@@ -9,28 +9,28 @@ mod alerts;
 mod api;
 mod assets;
 mod audit_log;
+mod connections;
 mod error;
 mod graph;
 mod history;
 mod metrics;
 mod operations;
+mod recipes;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::routing::{get, post};
 use axum::{Router, middleware};
-use leasehold::manager::Manager;
-use leasehold::raw::Env;
+use leasehold::recipes::{JobInfo, SagaInfo};
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::exit::{Exit, Failure, code};
-use crate::monitor::{self, Monitor, Snapshot};
+use crate::monitor::{self, Monitor, ScanState, Scans, Snapshot, any_in_state};
 use crate::output;
 use crate::supervise::Signals;
 pub(crate) use access::Access;
@@ -39,30 +39,24 @@ use error::ApiError;
 use history::History;
 use operations::Operations;
 
-/// The result of a scan. A failure replaces the previous snapshot, so that stale data is never served.
-type Scan = Result<Arc<Snapshot>, String>;
-
 /// The state that all requests share.
 pub(crate) struct App {
-    manager: Manager,
-    env: Env,
-    /// The URL of each store, without credentials.
-    stores: BTreeMap<String, String>,
+    monitor: Monitor,
     access: Access,
     /// The name prefixes that are values of the metrics' `group` label.
     groups: BTreeSet<String>,
     audit: Option<PathBuf>,
     prometheus: Option<Prometheus>,
     operations: Option<Operations>,
-    latest: watch::Sender<Scan>,
+    locks: watch::Sender<Arc<Snapshot>>,
+    jobs: watch::Sender<Scans<JobInfo>>,
+    sagas: watch::Sender<Scans<SagaInfo>>,
     history: History,
-    /// Starts the next scan early, so that the effect of an action appears immediately.
-    rescan: Notify,
 }
 
 impl App {
     pub(crate) fn new(
-        monitor: &Monitor,
+        monitor: Monitor,
         access: Access,
         groups: Vec<String>,
         audit: Option<PathBuf>,
@@ -76,70 +70,83 @@ impl App {
         }
         let operations = audit.as_deref().filter(|_| has_policies);
         Ok(Self {
-            manager: monitor.manager.clone(),
-            env: monitor.env.clone(),
-            stores: monitor.stores.clone(),
             access,
             groups: groups.into_iter().chain(config.prefix.keys().cloned()).collect(),
-            operations: operations.map(|audit| Operations::new(monitor, audit)).transpose()?,
+            operations: operations.map(|audit| Operations::new(&monitor, audit)).transpose()?,
             audit,
             prometheus,
-            latest: watch::Sender::new(Err("the store has not been scanned yet".to_owned())),
-            history: History::default(),
-            rescan: Notify::new(),
+            locks: watch::Sender::new(Arc::new(Snapshot::new(monitor.pending()))),
+            jobs: watch::Sender::new(monitor.pending()),
+            sagas: watch::Sender::new(monitor.pending()),
+            history: History::new(monitor.interval),
+            monitor,
         })
     }
 
-    fn snapshot(&self) -> Result<Arc<Snapshot>, ApiError> {
-        self.latest.borrow().clone().map_err(ApiError::store_unavailable)
+    /// Returns the locks of the stores that can be read. Fails if none can.
+    async fn snapshot(&self) -> Result<Arc<Snapshot>, ApiError> {
+        // A request at startup waits for the first store, but not for the slowest.
+        let is_ready = |snapshot: &Arc<Snapshot>| {
+            let stores = &snapshot.stores;
+            any_in_state(stores, ScanState::Ok) || !any_in_state(stores, ScanState::Pending)
+        };
+        // This fails only without a sender.
+        let _ = self.locks.subscribe().wait_for(is_ready).await;
+        let snapshot = self.locks.borrow().clone();
+        if !any_in_state(&snapshot.stores, ScanState::Ok) {
+            let errors = monitor::describe_errors(&snapshot.stores);
+            return Err(ApiError::store_unavailable(errors.join("; ")));
+        }
+        Ok(snapshot)
     }
 
-    fn publish(&self, scan: leasehold::Result<Snapshot>) {
-        self.history.push(self.env.timestamp().wall_us, scan.as_ref().ok().map(Snapshot::totals));
-        let scan = scan.map(Arc::new).map_err(|error| monitor::describe(&error));
-        let previous = self.latest.send_replace(scan.clone());
-        if let Err(error) = &scan
-            && previous.as_ref().err() != Some(error)
-        {
-            output::print_error(&format!("failed to scan the store: {error}"));
-        }
+    fn publish_locks(&self, snapshot: Snapshot) {
+        let totals = any_in_state(&snapshot.stores, ScanState::Ok).then(|| snapshot.totals());
+        self.history.push(self.monitor.env.timestamp().wall_us, totals);
+        log_new_errors("locks", &self.locks.borrow().stores, &snapshot.stores);
+        self.locks.send_replace(Arc::new(snapshot));
+    }
+
+    /// Returns once it is known that no store can list locks. Unlike an outage, that will not end.
+    async fn unsupported(&self) -> Failure {
+        let is_unsupported = |snapshot: &Arc<Snapshot>| {
+            snapshot.stores.values().all(|scan| scan.state() == ScanState::Unsupported)
+        };
+        let _ = self.locks.subscribe().wait_for(is_unsupported).await;
+        Failure::new(code::USAGE, monitor::describe_errors(&self.locks.borrow().stores).join("; "))
+    }
+}
+
+fn publish<T>(kind: &str, latest: &watch::Sender<Scans<T>>, scans: Scans<T>) {
+    log_new_errors(kind, &latest.borrow(), &scans);
+    latest.send_replace(scans);
+}
+
+fn log_new_errors<T>(kind: &str, previous: &Scans<T>, current: &Scans<T>) {
+    let known = monitor::describe_errors(previous);
+    for error in monitor::describe_errors(current).iter().filter(|error| !known.contains(error)) {
+        output::print_error(&format!("cannot list the {kind} of {error}"));
     }
 }
 
 /// Serves until the process receives a signal.
-pub(crate) async fn run(
-    address: SocketAddr,
-    app: App,
-    mut monitor: Monitor,
-) -> Result<Exit, Failure> {
+pub(crate) async fn run(address: SocketAddr, app: App) -> Result<Exit, Failure> {
     let mut signals = Signals::listen()?;
     let failure = |cause| Failure::system(&format!("failed to listen on {address}"), cause);
     let listener = TcpListener::bind(address).await.map_err(failure)?;
     let address = listener.local_addr().map_err(failure)?;
-    match monitor.scan().await {
-        // An outage is something to show, but a store that cannot list locks never will.
-        Err(error) if error.kind() == leasehold::ErrorKind::Unsupported => return Err(error.into()),
-        scan => app.publish(scan),
-    }
     let app = Arc::new(app);
-    let service = router(&app).into_make_service_with_connect_info::<SocketAddr>();
     let mut server = JoinSet::new();
-    server.spawn(axum::serve(listener, service).into_future());
+    server.spawn(connections::accept(listener, router(&app)));
     output::write_stdout(format!("listening on http://{address}\n").as_bytes())?;
+    let monitor = &app.monitor;
     tokio::select! {
         _ = signals.next_cancellation() => Ok(Exit::Code(0)),
-        never = keep_scanning(&app, monitor) => match never {},
+        failure = app.unsupported() => Err(failure),
+        never = monitor.watch_locks(|snapshot| app.publish_locks(snapshot)) => match never {},
+        never = monitor.watch_jobs(|scans| publish("jobs", &app.jobs, scans)) => match never {},
+        never = monitor.watch_sagas(|scans| publish("sagas", &app.sagas, scans)) => match never {},
         never = operations::run(&app) => match never {},
-    }
-}
-
-async fn keep_scanning(app: &App, mut monitor: Monitor) -> Infallible {
-    loop {
-        tokio::select! {
-            () = monitor.pause() => {}
-            () = app.rescan.notified() => {}
-        }
-        app.publish(monitor.scan().await);
     }
 }
 
@@ -149,6 +156,8 @@ fn router(app: &Arc<App>) -> Router {
         .route("/api/locks", get(api::locks))
         .route("/api/lock", get(api::lock))
         .route("/api/graph", get(graph::get))
+        .route("/api/jobs", get(recipes::jobs))
+        .route("/api/sagas", get(recipes::sagas))
         .route("/api/audit", get(audit_log::get))
         .route("/api/alerts", get(alerts::get))
         .route("/api/policies", get(operations::get))
@@ -157,6 +166,7 @@ fn router(app: &Arc<App>) -> Router {
     let writes = Router::new()
         .route("/api/request-release", post(actions::request_release))
         .route("/api/force-release", post(actions::force_release))
+        .route_layer(middleware::from_fn(connections::read_body))
         .route_layer(middleware::from_fn_with_state(Arc::clone(app), access::require_write));
     assets::router()
         .route("/healthz", get(api::health))

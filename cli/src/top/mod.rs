@@ -9,6 +9,7 @@ use std::cell::RefCell;
 use std::io;
 use std::time::Duration;
 
+use leasehold::raw::Env;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event};
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,24 +22,18 @@ use view::View;
 const INPUT_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Runs the interface until the user quits, and restores the terminal.
-pub(crate) async fn run(mut monitor: Monitor, snapshot: Snapshot) -> Result<Exit, Failure> {
+pub(crate) async fn run(monitor: &Monitor) -> Result<Exit, Failure> {
     let failure = |cause| Failure::system("failed to use the terminal", cause);
     // SIGHUP keeps its default action, because crossterm reads a closed terminal forever.
     let mut terminate = signal(SignalKind::terminate()).map_err(failure)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failure)?;
     let stores = monitor.stores.values().cloned().collect::<Vec<_>>().join(", ");
-    let view = RefCell::new(View::new(stores, snapshot));
-    let refresh = async {
-        loop {
-            monitor.pause().await;
-            let result = monitor.scan().await;
-            view.borrow_mut().update(result);
-        }
-    };
+    let view = RefCell::new(View::new(stores, Snapshot::new(monitor.pending())));
+    let refresh = monitor.watch_locks(|snapshot| view.borrow_mut().update(snapshot));
     let mut terminal = ratatui::try_init().map_err(failure)?;
     let result = tokio::select! {
-        result = interact(&mut terminal, &view) => result,
-        () = refresh => Ok(()),
+        result = interact(&mut terminal, &view, &monitor.env) => result,
+        never = refresh => match never {},
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
@@ -46,7 +41,11 @@ pub(crate) async fn run(mut monitor: Monitor, snapshot: Snapshot) -> Result<Exit
     result.map(|()| Exit::Code(0)).map_err(failure)
 }
 
-async fn interact(terminal: &mut DefaultTerminal, view: &RefCell<View>) -> io::Result<()> {
+async fn interact(
+    terminal: &mut DefaultTerminal,
+    view: &RefCell<View>,
+    env: &Env,
+) -> io::Result<()> {
     loop {
         while event::poll(Duration::ZERO)? {
             let mut view = view.borrow_mut();
@@ -57,6 +56,7 @@ async fn interact(terminal: &mut DefaultTerminal, view: &RefCell<View>) -> io::R
                 return Ok(());
             }
         }
+        view.borrow_mut().set_time(env.now());
         if std::mem::take(&mut view.borrow_mut().needs_redraw) {
             terminal.draw(|frame| render::draw(frame, &mut view.borrow_mut()))?;
         }

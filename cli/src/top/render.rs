@@ -12,7 +12,7 @@ use ratatui::widgets::{Block, BorderType, Padding, Paragraph, Row, Table};
 
 use super::view::View;
 use crate::duration::format_duration;
-use crate::monitor::{LockState, Sort, mode_name};
+use crate::monitor::{LockState, ScanState, Sort, any_in_state, mode_name};
 use crate::output::{escape, quote};
 use crate::table::client_name;
 
@@ -38,6 +38,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     frame.render_widget(lock_table(view, visible, selected - offset, is_wide), table);
     match rows.get(selected) {
         Some(lock) => draw_details(frame, details, lock),
+        None if !any_in_state(&view.snapshot.stores, ScanState::Ok) => {}
         None => {
             let [_, below_header] = Layout::vertical([Length(2), Fill(1)]).areas(table);
             let text = if view.filter.is_empty() { "have holders or waiters" } else { "match" };
@@ -58,20 +59,27 @@ fn summary(view: &View) -> Paragraph<'static> {
         ("   longest hold ", format_duration(totals.longest_hold)),
         ("   longest wait ", format_duration(totals.longest_wait)),
     ];
-    let state = match &view.error {
-        _ if view.is_frozen => " frozen ".yellow().reversed(),
-        Some(_) => " out of date ".red().reversed(),
-        None => " live ".green().reversed(),
-    };
     let stores = format!(" {}", escape(&view.stores));
     Paragraph::new(vec![
-        Line::from(vec![" leasehold top ".bold(), state, stores.dim()]),
+        Line::from(vec![" leasehold top ".bold(), state(view), stores.dim()]),
         figures
             .into_iter()
             .flat_map(|(label, value)| [label.into(), value.cyan().bold()])
             .collect(),
-        Line::from(format!(" {}", escape(view.error.as_deref().unwrap_or_default())).red()),
+        Line::from(format!(" {}", escape(&view.errors.join("; "))).red()),
     ])
+}
+
+fn state(view: &View) -> Span<'static> {
+    let state = match view.stale_for {
+        _ if view.is_frozen => " frozen ".yellow(),
+        Some(age) => format!(" {} old ", humantime::format_duration(age)).red(),
+        None if view.errors.len() == view.snapshot.stores.len() => " unreachable ".red(),
+        None if !view.errors.is_empty() => " incomplete ".red(),
+        None if any_in_state(&view.snapshot.stores, ScanState::Pending) => " connecting ".yellow(),
+        None => " live ".green(),
+    };
+    state.reversed()
 }
 
 fn lock_table(view: &View, locks: &[&LockState], selected: usize, is_wide: bool) -> Table<'static> {

@@ -1,7 +1,9 @@
 //! Presses keys and reads the screen.
 
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use leasehold::raw::BootTime;
 use leasehold::{ClientInfo, Error, ErrorKind, HolderInfo, Name, WaiterInfo};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
@@ -9,7 +11,7 @@ use ratatui::crossterm::event::KeyCode;
 
 use super::render;
 use super::view::View;
-use crate::monitor::{Holder, LockState, Snapshot, Waiter};
+use crate::monitor::{Holder, LockState, Scan, Snapshot, Waiter};
 
 fn lock(name: &str, held_secs: u64, waiter_count: u64) -> LockState {
     let client = |note: String| {
@@ -39,8 +41,24 @@ fn lock(name: &str, held_secs: u64, waiter_count: u64) -> LockState {
     }
 }
 
+/// Returns a scan at time zero.
+fn scan(result: leasehold::Result<Vec<LockState>>) -> Scan<Arc<LockState>> {
+    let mut scan = Scan::default();
+    let result = result.map(|locks| locks.into_iter().map(Arc::new).collect());
+    scan.update(BootTime::from_nanos(0), result);
+    scan
+}
+
+fn snapshot(result: leasehold::Result<Vec<LockState>>) -> Snapshot {
+    Snapshot::new([("main".to_owned(), scan(result))].into())
+}
+
+fn refused() -> leasehold::Result<Vec<LockState>> {
+    Err(Error::new(ErrorKind::StoreUnavailable, "connection refused"))
+}
+
 fn view(locks: Vec<LockState>) -> View {
-    View::new("redis://host".to_owned(), Snapshot { at: UNIX_EPOCH, locks })
+    View::new("redis://host".to_owned(), snapshot(Ok(locks)))
 }
 
 fn screen(view: &mut View, width: u16, height: u16) -> Vec<String> {
@@ -77,7 +95,7 @@ fn keys_sort_and_filter() {
 fn selection_follows_its_lock_and_shows_its_queue() {
     let mut view = view(vec![lock("a", 1, 2), lock("b", 1, 1)]);
     press(&mut view, "j");
-    view.update(Ok(Snapshot { at: UNIX_EPOCH, locks: vec![lock("a", 1, 2), lock("b", 1, 3)] }));
+    view.update(snapshot(Ok(vec![lock("a", 1, 2), lock("b", 1, 3)])));
     let text = screen(&mut view, 120, 30).concat();
     assert_eq!(
         (text.matches("wants-b").count(), text.matches("wants-a").count()),
@@ -89,12 +107,32 @@ fn selection_follows_its_lock_and_shows_its_queue() {
 #[test]
 fn failed_scan_is_reported_and_frozen_view_does_not_change() {
     let mut view = view(vec![lock("a", 1, 0)]);
-    view.update(Err(Error::new(ErrorKind::StoreUnavailable, "connection refused")));
+    view.update(snapshot(refused()));
     let text = screen(&mut view, 80, 24).concat();
-    assert!(text.contains("out of date") && text.contains("connection refused"), "{text}");
+    assert!(text.contains("unreachable") && text.contains("connection refused"), "{text}");
     press(&mut view, " ");
-    view.update(Ok(Snapshot::default()));
+    view.update(snapshot(Ok(Vec::new())));
     assert_eq!(press(&mut view, " "), "a");
+}
+
+#[test]
+fn failed_store_is_named_and_does_not_hide_the_others() {
+    let mut view = view(Vec::new());
+    let stores = [("down", scan(refused())), ("up", scan(Ok(vec![lock("a", 1, 0)])))];
+    view.update(Snapshot::new(stores.map(|(name, scan)| (name.to_owned(), scan)).into()));
+    let text = screen(&mut view, 80, 24).concat();
+    assert!(text.contains("incomplete") && text.contains(r#"store "down": connection"#), "{text}");
+    assert_eq!(press(&mut view, ""), "a");
+}
+
+#[test]
+fn old_data_is_shown_with_its_age() {
+    let mut view = view(Vec::new());
+    for (seconds, state) in [(2, " live "), (42, " 42s old ")] {
+        view.set_time(BootTime::from_nanos(seconds * 1_000_000_000));
+        let header = &screen(&mut view, 80, 24)[0];
+        assert!(header.contains(state), "{header}");
+    }
 }
 
 #[test]

@@ -1,19 +1,26 @@
 //! The state of the interface, and the effect of each key.
 
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use leasehold::Name;
+use leasehold::raw::BootTime;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use crate::monitor::{self, LockState, Snapshot, Sort};
+use crate::monitor::{self, LockState, ScanState, Snapshot, Sort};
+
+/// Older data is not called live.
+const MAX_LIVE_AGE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct View {
     pub(super) stores: String,
-    /// The result of the last successful scan.
+    /// The last snapshot in which any store could be read.
     pub(super) snapshot: Snapshot,
-    /// The reason why the last scan failed, if it did.
-    pub(super) error: Option<String>,
+    /// A message for each store whose latest scan failed.
+    pub(super) errors: Vec<String>,
+    /// The age of the oldest data in whole seconds, if it is too old to be live.
+    pub(super) stale_for: Option<Duration>,
     pub(super) filter: String,
     pub(super) is_editing_filter: bool,
     pub(super) sort: Sort,
@@ -33,12 +40,25 @@ impl View {
         Self { stores, snapshot, needs_redraw: true, ..Self::default() }
     }
 
-    pub(super) fn update(&mut self, scan: leasehold::Result<Snapshot>) {
+    pub(super) fn update(&mut self, snapshot: Snapshot) {
         if self.is_frozen {
             return;
         }
-        self.error = scan.map(|it| self.snapshot = it).err().as_ref().map(monitor::describe);
+        self.errors = monitor::describe_errors(&snapshot.stores);
+        if monitor::any_in_state(&snapshot.stores, ScanState::Ok) {
+            self.snapshot = snapshot;
+        }
         self.needs_redraw = true;
+    }
+
+    /// Updates the age of the data, which also grows while a scan hangs.
+    pub(super) fn set_time(&mut self, now: BootTime) {
+        let scans = self.snapshot.stores.values().filter(|scan| scan.state() == ScanState::Ok);
+        let age = scans.filter_map(|scan| scan.read_at).min().map(|read_at| now.since(read_at));
+        let age = age.filter(|age| *age > MAX_LIVE_AGE);
+        let stale_for = age.map(|age| Duration::from_secs(age.as_secs()));
+        self.needs_redraw |= stale_for != self.stale_for;
+        self.stale_for = stale_for;
     }
 
     /// Returns the rows, and the index of the selected one.

@@ -14,6 +14,8 @@ async function confirm(page, action, reason, token = WRITE_TOKEN) {
   await click(page.locator("#confirm"), "button", action);
 }
 
+const overflows = (all) => all.some((it) => it.scrollWidth > it.clientWidth);
+
 async function closeDialogs(page) {
   await click(page.locator("#confirm"), "button", "Close");
   await click(page.locator("#details"), "button", "Close");
@@ -65,7 +67,6 @@ test("markup in names, notes and reasons is shown as text, also on a phone", asy
   const check = async (selector) => {
     await shows(page, selector, markup);
     assert.equal(await page.locator(":is(main, dialog) :is(img, script)").count(), 0);
-    const overflows = (all) => all.some((it) => it.scrollWidth > it.clientWidth);
     assert.equal(await page.locator("html, dialog, .card").evaluateAll(overflows), false);
   };
   await check("td .note");
@@ -117,6 +118,43 @@ test(
   },
   { needs: "redis" },
 );
+
+test("a store that is down is named, and the other store's locks are shown", async (fixture) => {
+  await fixture.contend("job").expect(/held/);
+  const config = join(fixture.dir, "locks.toml");
+  const stores = `stores.main.url = "${fixture.url}"\nstores.other.url = "redis://127.0.0.1:1"`;
+  writeFileSync(config, `${stores}\ndefaults.store = "main"`);
+  const { page } = await fixture.serve({ args: ["--config", config] });
+  await shows(page, "#problem", "The store “other” is unreachable");
+  await shows(page, "#connection", "1 of 2 down");
+  await shows(page, "tbody", "job");
+});
+
+test("the page keeps its data and shows its age while the server hangs or is gone", async (fixture) => {
+  await fixture.contend("job").expect(/held/);
+  const { server, page } = await fixture.serve();
+  await shows(page, "tbody", "job");
+  await shows(page, "#connection .badge", "live");
+  server.kill("SIGSTOP");
+  await shows(page, "#connection .badge", /\d+s old/);
+  server.kill("SIGCONT");
+  await shows(page, "#connection .badge", "live");
+  await server.stop();
+  await shows(page, "#connection .badge", /offline, \d+s old/);
+  await shows(page, "tbody", "job");
+});
+
+test("a job without a process is overdue, and keeps its outcome, also on a phone", async (fixture) => {
+  const name = `<b>${"long".repeat(40)}`;
+  const options = ["--every", "100ms", "--grace", "1s", "--", "/no/such/program"];
+  await fixture.start("leasehold", ["cron", name, ...options]).exited;
+  const { page } = await fixture.serve({ viewport: { width: 360, height: 740 } });
+  await click(page, "link", "Jobs 1");
+  await shows(page, "tbody tr", /<b>long.*every 100ms.*overdue.*failed/);
+  assert.equal(await page.locator("html, .card").evaluateAll(overflows), false);
+  await click(page, "link", "Alerts");
+  await shows(page, "tbody tr", /LeaseholdJobOverdue.*firing/);
+});
 
 test(
   "10,000 locks can be paged and searched",
@@ -176,7 +214,7 @@ test(
   { needs: "prometheus" },
 );
 
-test("the demo shows a deadlock, a dry run, a recommendation and charts", async (fixture) => {
+test("the demo shows a deadlock, a dry run, a recommendation, sagas and charts", async (fixture) => {
   const demo = fixture.start("demo-dashboard", ["--listen", "127.0.0.1:0"]);
   const page = await fixture.open(await demo.expect(/(http:\S+)/));
   await click(page, "link", "Wait-for graph");
@@ -185,6 +223,9 @@ test("the demo shows a deadlock, a dry run, a recommendation and charts", async 
   await shows(page, "tbody tr", /report:daily.*dry run/);
   await click(page, "link", "Policies");
   await shows(page, "tbody tr", /import:.*Raise the ttl/);
+  await page.getByRole("link", { name: "Sagas" }).click();
+  await shows(page, "tbody tr", /order-1.*failed.*the refund was refused/);
+  await shows(page, "tbody tr", /order-2.*abandoned/);
   assert.equal(await page.locator(".chart:has(polyline)").count(), 4);
   assert.deepEqual(await demo.stop(), [0, null]);
 });

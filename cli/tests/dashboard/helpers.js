@@ -64,7 +64,8 @@ class Fixture {
     const [stdout, stderr] = [child.stdout, child.stderr].map((input) =>
       createInterface({ input })[Symbol.asyncIterator](),
     );
-    const stop = () => (child.kill(), exited);
+    // A stopped process handles SIGTERM only after SIGCONT.
+    const stop = () => (child.kill(), child.kill("SIGCONT"), exited);
     this.#cleanups.push(stop);
     /** Reads up to the first line that matches, and returns the pattern's first group. */
     const expect = async (pattern, lines = stdout) => {
@@ -74,7 +75,14 @@ class Fixture {
       }
       assert.fail(`${program} did not print ${pattern}: ${(await stderr.next()).value}`);
     };
-    return { stdin: child.stdin, stderr, expect, stop };
+    return {
+      stdin: child.stdin,
+      stderr,
+      expect,
+      stop,
+      exited,
+      kill: (signal) => child.kill(signal),
+    };
   }
 
   /** Starts a process that waits for lock `name`, prints `held`, and keeps the lock. */

@@ -57,7 +57,7 @@ pub(super) struct Recommendation {
 impl Expiries {
     /// Watches for expiries.
     pub(super) async fn run(&self, app: &App, scan_interval: Duration) -> Infallible {
-        let mut scans = app.latest.subscribe();
+        let mut scans = app.locks.subscribe();
         // The leases that are being watched, or have been counted.
         let mut known: HashSet<LeaseKey> = HashSet::new();
         let mut watches = FuturesUnordered::new();
@@ -80,9 +80,9 @@ impl Expiries {
     }
 
     fn record(&self, app: &App, lease: Candidate) {
-        let config = &app.manager.config().operations;
+        let config = &app.monitor.manager.config().operations;
         let Some((prefix, policy)) = config.policy(lease.name.as_str()) else { return };
-        let now = app.env.now();
+        let now = app.monitor.env.now();
         let is_first = self.recommendation(prefix, policy, now).is_none();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = all.entry(prefix.to_owned()).or_default();
@@ -127,7 +127,7 @@ impl Expiries {
 
 /// Returns the leases that have less than `horizon` left, and whose policy recommends a ttl.
 fn candidates(app: &App, snapshot: &Snapshot, horizon: Duration) -> Vec<Candidate> {
-    let config = &app.manager.config().operations;
+    let config = &app.monitor.manager.config().operations;
     let locks = snapshot.locks.iter().filter(|lock| {
         config.policy(lock.name.as_str()).is_some_and(|(_, policy)| policy.recommend_ttl_after > 0)
     });
@@ -149,7 +149,7 @@ impl Candidate {
             return (self, true);
         }
         tokio::time::sleep(self.info.remaining_ttl + INSPECT_DELAY).await;
-        let has_expired = app.manager.inspect(self.name.as_str()).await.is_ok_and(|lock| {
+        let has_expired = app.monitor.manager.inspect(self.name.as_str()).await.is_ok_and(|lock| {
             lock.holders().any(|holder| {
                 holder.client_info == self.info.client_info
                     && holder.fencing_token == self.info.fencing_token

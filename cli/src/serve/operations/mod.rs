@@ -19,7 +19,7 @@ use leasehold::{Client, Lock};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::{App, Scan};
+use super::App;
 use crate::exit::Failure;
 use crate::json::millis;
 use crate::monitor::{self, LEADER_LOCK, Monitor, Snapshot};
@@ -86,22 +86,20 @@ pub(super) async fn run(app: &App) -> Infallible {
     }
 }
 
-/// Waits for the next successful scan. This is cancel safe.
-async fn next_snapshot(scans: &mut watch::Receiver<Scan>) -> Arc<Snapshot> {
-    while scans.changed().await.is_ok() {
-        if let Ok(snapshot) = &*scans.borrow_and_update() {
-            return Arc::clone(snapshot);
-        }
+/// Waits for the next scan of any store. This is cancel safe.
+async fn next_snapshot(scans: &mut watch::Receiver<Arc<Snapshot>>) -> Arc<Snapshot> {
+    match scans.changed().await {
+        Ok(()) => scans.borrow_and_update().clone(),
+        Err(_closed) => std::future::pending().await,
     }
-    std::future::pending().await
 }
 
 /// `/api/policies`.
 pub(super) async fn get(State(app): State<Arc<App>>) -> Json<Value> {
-    let (config, operations) = (&app.manager.config().operations, app.operations.as_ref());
+    let (config, operations) = (&app.monitor.manager.config().operations, app.operations.as_ref());
     let policies = config.prefix.iter().map(|(prefix, policy)| {
-        let recommendation =
-            operations.and_then(|it| it.expiries.recommendation(prefix, policy, app.env.now()));
+        let recommendation = operations
+            .and_then(|it| it.expiries.recommendation(prefix, policy, app.monitor.env.now()));
         json!({
             "prefix": prefix,
             "release_after_ms": policy.release_after.map(millis),

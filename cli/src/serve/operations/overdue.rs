@@ -33,13 +33,13 @@ struct Overdue {
 
 /// Acts once on each overdue lease.
 pub(super) async fn run(app: &App, audit: &AuditFile) -> Infallible {
-    let mut scans = app.latest.subscribe();
+    let mut scans = app.locks.subscribe();
     let mut handled: HashSet<(Name, u64)> = HashSet::new();
     let mut actions = FuturesUnordered::new();
     loop {
         tokio::select! {
             snapshot = next_snapshot(&mut scans) => {
-                handled.retain(|(name, token)| is_held(&snapshot, name, *token));
+                handled.retain(|(name, token)| may_be_held(app, &snapshot, name, *token));
                 let new = find(app, &snapshot)
                     .filter(|lease| handled.insert((lease.name.clone(), lease.fencing_token)));
                 let new = new.take(MAX_CONCURRENT - actions.len());
@@ -53,7 +53,7 @@ pub(super) async fn run(app: &App, audit: &AuditFile) -> Infallible {
 }
 
 fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdue> + 'a {
-    let config = &app.manager.config().operations;
+    let config = &app.monitor.manager.config().operations;
     let holders = snapshot.locks.iter().flat_map(|it| it.holders.iter().map(move |one| (it, one)));
     holders.filter_map(|(lock, holder)| {
         let (_, policy) = config.policy(lock.name.as_str())?;
@@ -62,7 +62,7 @@ fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdu
         // that have just arrived, and other libraries' locks have none.
         let fencing_token = info.fencing_token.filter(|_| info.mode != LockMode::Shared)?;
         (holder.observed_for >= limit).then(|| Overdue {
-            store: app.stores.get(&lock.store).cloned().unwrap_or_default(),
+            store: app.monitor.stores.get(&lock.store).cloned().unwrap_or_default(),
             name: lock.name.clone(),
             fencing_token,
             holder: ClientInfo::clone(&info.client_info),
@@ -72,7 +72,11 @@ fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdu
     })
 }
 
-fn is_held(snapshot: &Snapshot, name: &Name, fencing_token: u64) -> bool {
+fn may_be_held(app: &App, snapshot: &Snapshot, name: &Name, fencing_token: u64) -> bool {
+    // A lease can outlast an outage, and must not be handled again after it.
+    if app.monitor.manager.store_of(name.as_str()).is_ok_and(|store| !snapshot.covers(store)) {
+        return true;
+    }
     let holders = snapshot.get(name.as_str()).map_or(&[][..], |lock| &lock.holders);
     holders.iter().any(|holder| holder.info.fencing_token == Some(fencing_token))
 }
@@ -80,7 +84,7 @@ fn is_held(snapshot: &Snapshot, name: &Name, fencing_token: u64) -> bool {
 impl Overdue {
     /// Applies the policy. Returns the lease if that should be tried again.
     async fn handle(self, app: &App, audit: &AuditFile) -> Option<(Name, u64)> {
-        let result = match app.manager.config().operations.dry_run {
+        let result = match app.monitor.manager.config().operations.dry_run {
             true => self.dry_run(app, audit).await,
             false => self.release(app).await,
         };
@@ -98,8 +102,10 @@ impl Overdue {
         let request = RequestReleaseOptions::new(self.reason.clone(), self.policy.grace_period)
             .fencing_token(self.fencing_token);
         match self.policy.force_release {
-            true => app.manager.revoke(self.name.as_str(), &request).await.map(drop),
-            false => app.manager.request_release(self.name.as_str(), &request).await.map(drop),
+            true => app.monitor.manager.revoke(self.name.as_str(), &request).await.map(drop),
+            false => {
+                app.monitor.manager.request_release(self.name.as_str(), &request).await.map(drop)
+            }
         }
     }
 
@@ -108,7 +114,7 @@ impl Overdue {
         audit.record(&self.denied(app, AuditAction::RequestRelease))?;
         if self.policy.force_release {
             tokio::time::sleep(self.policy.grace_period).await;
-            let lock = app.manager.inspect(self.name.as_str()).await?;
+            let lock = app.monitor.manager.inspect(self.name.as_str()).await?;
             if lock.holders().any(|holder| holder.fencing_token == Some(self.fencing_token)) {
                 audit.record(&self.denied(app, AuditAction::ForceRelease))?;
             }
@@ -117,7 +123,7 @@ impl Overdue {
     }
 
     fn denied(&self, app: &App, action: AuditAction) -> AuditEvent {
-        let now = app.env.timestamp().wall();
+        let now = app.monitor.env.timestamp().wall();
         let mut actor = ClientInfo::default();
         actor.host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         actor.pid = std::process::id();

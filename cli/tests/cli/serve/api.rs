@@ -1,21 +1,16 @@
-//! The JSON API, the metrics and the health check.
+//! The JSON API and the metrics.
 
 use std::time::Duration;
 
 use leasehold::block_on;
-use rustix::fs::{FlockOperation, flock};
 use serde_json::{Value, json};
 
 use super::{AS_WRITER, Response, Server, config, eventually, serve};
+use crate::recipes::{add_sagas, start_run};
 use crate::support::Fixture;
 
 fn names(list: &Value) -> Vec<&str> {
     list["locks"].as_array().unwrap().iter().map(|lock| lock["name"].as_str().unwrap()).collect()
-}
-
-fn series(server: &Server) -> Vec<String> {
-    let body = server.get("/metrics", &[]).body;
-    body.lines().filter_map(|line| line.strip_prefix("leasehold_store_")).map(From::from).collect()
 }
 
 #[test]
@@ -66,45 +61,64 @@ fn metrics_have_one_series_per_group_whatever_the_names() {
     let arguments = ["--config", &config, "--group", "order:10", "--group", "a\"b"];
     let server = Server::start(serve(&fixture, &arguments));
 
-    let both_wait = r#"waiters{group="other"} 2.0"#.to_owned();
-    let series = eventually(|| Some(series(&server)).filter(|all| all.contains(&both_wait)));
+    let both_wait = r#"waiters{store="main",group="other"} 2.0"#.to_owned();
+    let series = eventually(|| Some(server.series()).filter(|all| all.contains(&both_wait)));
     for expected in [
-        "reachable 1",
-        r#"held_locks{group="order:"} 989.0"#,
-        r#"held_locks{group="order:10"} 111.0"#,
-        r#"held_locks{group="a\"b"} 0.0"#,
-        r#"held_locks{group="other"} 1.0"#,
-        r#"longest_queue{group="other"} 2.0"#,
-        r#"longest_queue{group="order:"} 0.0"#,
+        r#"reachable{store="main"} 1.0"#,
+        r#"held_locks{store="main",group="order:"} 989.0"#,
+        r#"held_locks{store="main",group="order:10"} 111.0"#,
+        r#"held_locks{store="main",group="a\"b"} 0.0"#,
+        r#"held_locks{store="main",group="other"} 1.0"#,
+        r#"longest_queue{store="main",group="other"} 2.0"#,
+        r#"longest_queue{store="main",group="order:"} 0.0"#,
     ] {
         assert!(series.iter().any(|line| line == expected), "{expected} in {series:#?}");
     }
-    let hold =
-        series.iter().find_map(|it| it.strip_prefix(r#"longest_hold_seconds{group="other"} "#));
+    let hold = series
+        .iter()
+        .find_map(|it| it.strip_prefix(r#"longest_hold_seconds{store="main",group="other"} "#));
     assert!(hold.unwrap().parse::<f64>().unwrap() > 0.0);
-    assert_eq!(series.len(), 1 + 4 * 4);
+    assert_eq!(series.iter().filter(|line| line.contains("group=")).count(), 4 * 4);
     drop(job);
     assert_eq!(waiters.map(|waiter| waiter.finish().code()), [Some(0); 2]);
 }
 
 #[test]
-fn outage_is_reported_instead_of_stale_data() {
+fn a_job_without_a_process_alerts_until_it_is_retired() {
     let fixture = Fixture::new();
-    let _lease =
-        fixture.client().lock("x").ttl(Duration::from_secs(600)).acquire_blocking().unwrap();
+    block_on(start_run(&fixture, "report").lease().release());
     let server = Server::start(serve(&fixture, &[]));
-    let wait_for_health =
-        |status| eventually(|| (server.get("/healthz", &[]).status == status).then_some(()));
-    wait_for_health(200);
+    let list = server.wait_for("/api/jobs", |list| list["jobs"][0]["overdue_since"].is_string());
+    assert_eq!(list["jobs"][0]["store"], "default");
+    let alert = &server.get("/api/alerts", &[]).json()["alerts"][0];
+    assert_eq!(alert["name"], "LeaseholdJobOverdue");
+    assert_eq!(alert["labels"], json!({ "store": "default", "job_name": "report" }));
+    let overdue_seconds = || {
+        let prefix = r#"job_overdue_seconds{store="default",job_name="report"} "#;
+        server.series().iter().find_map(|line| line.strip_prefix(prefix)?.parse::<f64>().ok())
+    };
+    assert!(overdue_seconds() >= Some(1.0));
 
-    let writer_lock = std::fs::File::open(fixture.path("locks.db-flock")).unwrap();
-    flock(&writer_lock, FlockOperation::LockExclusive).unwrap();
-    wait_for_health(503);
-    assert_eq!(series(&server), ["reachable 0"]);
-    assert_eq!(server.get("/api/locks", &[]).json()["error"]["code"], "STORE_UNAVAILABLE");
+    fixture.run(["cron", "report", "--retire"]);
+    server.wait_for("/api/alerts", |list| list["alerts"] == json!([]));
+    assert_eq!(overdue_seconds(), None);
+}
 
-    flock(&writer_lock, FlockOperation::Unlock).unwrap();
-    server.wait_for("/api/locks", |list| list["total"] == 1);
+#[test]
+fn failed_and_abandoned_sagas_are_listed_and_counted() {
+    let fixture = Fixture::new();
+    add_sagas(&fixture);
+    let saga = fixture.client().saga("a", [leasehold::recipes::SagaStep::new("step")]);
+    let _running = block_on(saga.start("running", None)).unwrap();
+    let server = Server::start(serve(&fixture, &[]));
+    server.wait_for("/api/overview", |overview| overview["needs_attention"]["sagas"] == 2);
+    let list = server.get("/api/sagas", &[]).json();
+    let ids: Vec<_> = list["sagas"].as_array().unwrap().iter().map(|saga| &saga["id"]).collect();
+    assert_eq!(ids, ["failed", "left", "running"]);
+    for state in ["failed", "abandoned"] {
+        let expected = format!(r#"stalled_sagas{{store="default",state="{state}"}} 1.0"#);
+        assert!(server.series().contains(&expected), "{expected}");
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `leasehold serve`, through HTTP. `cli/tests/dashboard` tests the web page in a browser.
 
 mod api;
+mod incidents;
 mod policies;
 mod security;
 
@@ -103,6 +104,15 @@ impl Server {
     #[track_caller]
     fn wait_for(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
         eventually(|| Some(self.get(path, &[]).json()).filter(&condition))
+    }
+
+    /// Returns the lines of `/metrics` that have a value, without their common prefix.
+    fn series(&self) -> Vec<String> {
+        let body = self.get("/metrics", &[]).body;
+        body.lines()
+            .filter_map(|line| line.strip_prefix("leasehold_store_"))
+            .map(From::from)
+            .collect()
     }
 
     /// Polls until the audit log has `count` events, and returns `LOCK ACTION OUTCOME` of each.

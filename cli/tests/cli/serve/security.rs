@@ -5,11 +5,13 @@ use serde_json::json;
 use super::{AS_READER, AS_WRITER, READ_TOKEN, Server, WRITE_TOKEN, config, serve};
 use crate::support::{Fixture, TestProcess};
 
-const READS: [&str; 8] = [
+const READS: [&str; 10] = [
     "/api/overview",
     "/api/locks",
     "/api/lock?name=x",
     "/api/graph",
+    "/api/jobs",
+    "/api/sagas",
     "/api/audit",
     "/api/alerts",
     "/api/policies",
@@ -123,8 +125,8 @@ fn no_output_contains_a_password() {
     let mut server = Server::start(command);
     let responses = READS.map(|path| server.get(path, &[]));
     let statuses = responses.each_ref().map(|response| response.status);
-    assert_eq!(statuses, [200, 503, 503, 503, 200, 502, 200, 200]);
+    assert_eq!(statuses, [200, 503, 503, 503, 200, 200, 200, 200, 200, 200]);
     let output = server.stop().unwrap();
-    assert!(output.code() == Some(0) && output.stderr.contains("failed to scan"), "{output:?}");
+    assert!(output.code() == Some(0) && output.stderr.contains("cannot list"), "{output:?}");
     assert!(!format!("{responses:?} {output:?}").contains("hunter2"), "{responses:?} {output:?}");
 }
