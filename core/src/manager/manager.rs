@@ -16,7 +16,6 @@ use super::config::Route;
 use super::health::health_of;
 use super::sharding::{self, Shard};
 use super::{Config, LockType, StoreHealth};
-use crate::acquire::Precondition;
 use crate::lease::{LockUsage, UsageRegistry};
 use crate::observability::{AuditAction, AuditTarget, Events, LazyMonitor, Metrics, Stats};
 use crate::recipes::{JobInfo, RequestReleaseOptions, RequestReleaseResult, SagaInfo};
@@ -486,7 +485,7 @@ impl Manager {
     /// Returns the client of `store`. If that is a shard, its fingerprint is checked first.
     async fn verified(&self, store: &str) -> Result<&Client> {
         if let Some(shard) = self.shared.shards.get(store) {
-            shard.check().await?;
+            shard.verify().await?;
         }
         self.client(store)
     }

@@ -33,6 +33,12 @@ pub(in crate::manager) struct Shard {
     checked_at: ForkSafeOnce<Mutex<Option<BootTime>>>,
 }
 
+#[derive(Clone, Copy)]
+enum Purpose {
+    Reading,
+    Locking,
+}
+
 #[derive(Clone)]
 struct Member {
     client: Client,
@@ -59,8 +65,13 @@ impl Shard {
         group.iter().map(shard).collect()
     }
 
-    /// Checks the shard's fingerprint, unless that was done recently.
+    /// Checks the shard's fingerprint, unless that was done recently. It writes nothing, because an
+    /// operator's listing must neither establish a list nor create tables.
     pub(in crate::manager) async fn verify(&self) -> Result<()> {
+        self.verify_for(Purpose::Reading).await
+    }
+
+    async fn verify_for(&self, purpose: Purpose) -> Result<()> {
         let Ok(checked_at) =
             self.checked_at.get_or_try_init(|| Ok::<_, Infallible>(Mutex::default()));
         let (now, last) = (self.own.client.env()?.now(), *lock(&checked_at));
@@ -68,26 +79,29 @@ impl Shard {
             return Ok(());
         }
         if !self.own.read().await?.is_some_and(|record| record.confirmed) {
-            Box::pin(self.establish(last.is_some())).await?;
+            // Read first, so that a client with the wrong list writes nothing.
+            let records = try_join_all(self.group.iter().map(Member::read_as_peer)).await?;
+            let is_established = records.iter().flatten().any(|record| record.confirmed);
+            // Read again, because another client may have completed both phases meanwhile.
+            let own = if is_established { self.own.read().await? } else { None };
+            // A wrong URL looks like lost data to a client that has never seen the fingerprint.
+            if is_established && own.is_none() && last.is_none() {
+                return Err(self.own.missing());
+            }
+            match purpose {
+                Purpose::Reading => return Ok(()),
+                Purpose::Locking if is_established => {
+                    self.own.write(own.map_or(0, |record| record.version), true).await?;
+                }
+                Purpose::Locking => Box::pin(self.establish(records)).await?,
+            }
         }
         *lock(&checked_at) = Some(now);
         Ok(())
     }
 
-    /// Gives this shard a confirmed fingerprint. All shards must be reachable.
-    async fn establish(&self, was_verified: bool) -> Result<()> {
-        // Read first, so that a client with the wrong list writes nothing.
-        let records = try_join_all(self.group.iter().map(Member::read_as_peer)).await?;
-        if records.iter().flatten().any(|record| record.confirmed) {
-            // Read again, because another client may have completed both phases meanwhile.
-            let version = match self.own.read().await? {
-                Some(record) => record.version,
-                None if was_verified => 0,
-                // A wrong URL looks like lost data to a client that has never seen the fingerprint.
-                None => return Err(self.own.missing()),
-            };
-            return self.own.write(version, true).await.map(drop);
-        }
+    /// Gives every shard a confirmed fingerprint. `records` are those that they have now.
+    async fn establish(&self, records: Vec<Option<Record>>) -> Result<()> {
         let mut versions = Vec::new();
         for (member, record) in self.group.iter().zip(records) {
             versions.push(match record {
@@ -146,7 +160,7 @@ impl Member {
 
 impl Precondition for Shard {
     fn check(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.verify())
+        Box::pin(self.verify_for(Purpose::Locking))
     }
 }
 

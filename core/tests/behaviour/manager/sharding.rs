@@ -92,6 +92,8 @@ async fn clients_with_one_list_exclude_each_other(fixture: &Fixture<'_>) {
 }
 
 async fn other_lists_are_rejected(fixture: &Fixture<'_>) {
+    let reader = manager(fixture, &["b"]);
+    assert!(reader.list("", None, 1).await.expect("a listing establishes no list").is_empty());
     use_shard(&manager(fixture, &["b", "c"]), "b").await.expect("first use");
     let (longer, shorter) = (manager(fixture, &["a", "b", "c"]), manager(fixture, &["c"]));
     let expected = r#"belongs to the shard list ["b", "c"]"#;
