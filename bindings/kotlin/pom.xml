@@ -163,6 +163,9 @@
     <sourceDirectory>src/main/kotlin</sourceDirectory>
     <testSourceDirectory>src/test/kotlin</testSourceDirectory>
     <resources>
+      <resource>
+        <directory>src/main/resources</directory>
+      </resource>
       <!-- The native library for each platform, from scripts/place. -->
       <resource>
         <directory>binaries</directory>
@@ -244,6 +247,30 @@
               <showWarnings>true</showWarnings>
               <compilerArgs><arg>-Xlint:all</arg></compilerArgs>
             </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <!-- Fails the build if the code uses an API that Android 8 (API 26) lacks. -->
+      <plugin>
+        <groupId>org.codehaus.mojo</groupId>
+        <artifactId>animal-sniffer-maven-plugin</artifactId>
+        <!-- Later versions need Maven 3.9. -->
+        <version>1.28</version>
+        <configuration>
+          <signature>
+            <groupId>com.toasttab.android</groupId>
+            <artifactId>gummy-bears-api-26</artifactId>
+            <version>0.12.0</version>
+          </signature>
+          <annotations>
+            <annotation>leasehold.JvmOnly</annotation>
+          </annotations>
+        </configuration>
+        <executions>
+          <execution>
+            <id>android</id>
+            <phase>process-classes</phase>
+            <goals><goal>check</goal></goals>
           </execution>
         </executions>
       </plugin>

@@ -1,5 +1,6 @@
 package leasehold
 
+import com.sun.jna.Platform
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.atomic.AtomicInteger
 import java.util.concurrent.atomic.AtomicLong
@@ -28,6 +29,8 @@ internal object Dispatcher {
     /** One in this many operations that finish immediately yields to other coroutines. */
     private const val YIELD_INTERVAL = 64
 
+    private const val THREAD_NAME = "leasehold-dispatcher"
+
     /** Runs user callbacks. Its pool is unbounded, so that callbacks that block cannot delay the report of a loss. */
     val scope = CoroutineScope(SupervisorJob() + Dispatchers.IO.limitedParallelism(Int.MAX_VALUE))
 
@@ -41,10 +44,13 @@ internal object Dispatcher {
     val lossListenerCount: Int get() = lossListeners.size
 
     /** Inherits no thread locals and no class loader, which would leak an application in an application server. */
-    private val thread: Thread = Thread(null, ::drain, "leasehold-dispatcher", 0, false).apply {
+    private val thread: Thread = (if (Platform.isAndroid()) Thread(::drain, THREAD_NAME) else isolatedThread(::drain)).apply {
         contextClassLoader = null
         isDaemon = true
     }
+
+    @JvmOnly
+    private fun isolatedThread(task: Runnable) = Thread(null, task, THREAD_NAME, 0, false)
 
     /** Suspends until [operation] has finished. */
     suspend fun awaitDone(operation: Operation) {

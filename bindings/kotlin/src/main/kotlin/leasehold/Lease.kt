@@ -1,6 +1,6 @@
 package leasehold
 
-import java.lang.ref.Cleaner
+import com.sun.jna.internal.Cleaner
 import java.lang.ref.WeakReference
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.atomic.AtomicBoolean
@@ -15,7 +15,8 @@ import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 import leasehold.internal.Operation
 
-internal val CLEANER: Cleaner = Cleaner.create()
+/** JNA's cleaner, which uniffi's code also uses, because Android has `java.lang.ref.Cleaner` only from API 33. */
+internal val CLEANER: Cleaner = Cleaner.getCleaner()
 
 /** Keeps leases reachable while a callback or a collector waits for their end. */
 private val ROOTS: MutableSet<Any> = ConcurrentHashMap.newKeySet()

@@ -1,5 +1,7 @@
 package leasehold
 
+import com.sun.jna.Platform
+import java.util.logging.Level
 import kotlinx.coroutines.launch
 import org.slf4j.Logger
 import org.slf4j.LoggerFactory
@@ -8,7 +10,7 @@ import org.slf4j.LoggerFactory
  * Writes to the SLF4J logger `leasehold`.
  *
  * Without an SLF4J provider, the core's events are discarded. The wrapper's own warnings report bugs in the application,
- * so they then go to `System.Logger`.
+ * so they then go to `System.Logger`, or on Android to `java.util.logging`, which writes to Logcat.
  */
 internal object Log {
     private const val NAME = "leasehold"
@@ -29,7 +31,16 @@ internal object Log {
     }
 
     fun warn(message: String, error: Throwable? = null) {
-        logger?.warn(message, error) ?: System.getLogger(NAME).log(System.Logger.Level.WARNING, message, error)
+        when {
+            logger != null -> logger.warn(message, error)
+            Platform.isAndroid() -> java.util.logging.Logger.getLogger(NAME).log(Level.WARNING, message, error)
+            else -> warnSystemLogger(message, error)
+        }
+    }
+
+    @JvmOnly
+    private fun warnSystemLogger(message: String, error: Throwable?) {
+        System.getLogger(NAME).log(System.Logger.Level.WARNING, message, error)
     }
 
     private fun write(logger: Logger, event: LogEvent) = when (event.level) {
@@ -40,7 +51,10 @@ internal object Log {
     }
 
     /** Checks the ways in which SLF4J 2 and SLF4J 1.7 find a provider. */
-    private fun hasProvider(): Boolean = System.getProperty("slf4j.provider") != null ||
-        listOf("META-INF/services/org.slf4j.spi.SLF4JServiceProvider", "org/slf4j/impl/StaticLoggerBinder.class")
-            .any { LoggerFactory::class.java.classLoader?.getResource(it) != null }
+    private fun hasProvider(): Boolean {
+        val loader = LoggerFactory::class.java.classLoader
+        return System.getProperty("slf4j.provider") != null ||
+            loader?.getResource("META-INF/services/org.slf4j.spi.SLF4JServiceProvider") != null ||
+            runCatching { Class.forName("org.slf4j.impl.StaticLoggerBinder", false, loader) }.isSuccess
+    }
 }

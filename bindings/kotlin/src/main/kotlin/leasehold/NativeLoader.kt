@@ -1,5 +1,5 @@
 /**
- * Loads the native library from the jar.
+ * Loads the native library from the jar, or on Android from the app.
  *
  * uniffi's generated code only searches for a system library, and reports a missing one as a class initialization
  * failure. The errors here name the platform, the file and the fix.
@@ -13,11 +13,17 @@ import java.io.IOException
 import java.net.URL
 import java.nio.file.Files
 import java.nio.file.Path
-import java.nio.file.attribute.PosixFilePermissions
+import java.nio.file.Paths
 import leasehold.internal.Handle
 import leasehold.internal.uniffiEnsureInitialized
 
 private const val RESOURCE_DIRECTORY = "leasehold/native"
+private const val LIBRARY_NAME = "leasehold_uniffi"
+private const val DIRECTORY_PREFIX = "leasehold-"
+private const val LEFTOVER_MARKER = "delete-when-unloaded"
+
+/** The system property that chooses where native libraries are extracted. */
+private const val DIRECTORY_PROPERTY = "jna.tmpdir"
 
 /** The system property from which uniffi's code reads the library's path. */
 private const val PATH_PROPERTY = "uniffi.component.leasehold_native.libraryOverride"
@@ -45,40 +51,36 @@ private class LoadException(message: String, cause: Throwable? = null) : Excepti
 
 private fun load() {
     System.getProperty(PATH_PROPERTY)?.let { return initialize(it) }
-    val file = "$RESOURCE_DIRECTORY/$platform/${System.mapLibraryName("leasehold_uniffi")}"
+    if (Platform.isAndroid()) {
+        // Android installs an app's libraries where the dynamic linker finds them by name.
+        return loadLibrary(LIBRARY_NAME, "${System.mapLibraryName(LIBRARY_NAME)} in jniLibs, which leasehold-android provides")
+    }
+    val file = "$RESOURCE_DIRECTORY/$platform/${System.mapLibraryName(LIBRARY_NAME)}"
     val resource = Leasehold::class.java.classLoader.getResource(file)
     when (resource?.protocol) {
         null -> throw LoadException(
             "leasehold has no native library for $platform: $file is not on the class path; " +
                 "build it on this platform with `make build-kotlin PROFILE=release`",
         )
-        "file" -> loadFile(Path.of(resource.toURI()), file)
+        "file" -> loadLibrary(Paths.get(resource.toURI()).toString(), file)
         else -> loadCopy(resource, file)
     }
 }
 
 /** Loads a temporary copy. It tries a second directory, because the first may be mounted `noexec`. */
 private fun loadCopy(resource: URL, file: String) {
-    val configured = System.getProperty("jna.tmpdir")?.let { listOf(Path.of(it)) }
-    val cache = Path.of(System.getProperty("user.home"), ".cache")
-    val directories = configured ?: listOf(Path.of(System.getProperty("java.io.tmpdir")), cache)
+    val configured = System.getProperty(DIRECTORY_PROPERTY)?.let { listOf(Paths.get(it)) }
+    val cache = Paths.get(System.getProperty("user.home"), ".cache")
+    val directories = configured ?: listOf(Paths.get(System.getProperty("java.io.tmpdir")), cache)
     val failures = directories.map { directory ->
         try {
             if (directory == cache) {
                 Files.createDirectories(cache)
             }
-            val copy = extract(resource, directory)
-            try {
-                return loadFile(copy, file)
-            } finally {
-                // A loaded library outlives its file. On NFS, deleting the directory fails.
-                runCatching {
-                    Files.delete(copy)
-                    Files.delete(copy.parent)
-                }
-            }
+            return loadCopyIn(directory, resource, file)
         } catch (error: IOException) {
-            LoadException("cannot extract the native library to $directory: $error", error)
+            val fix = "set the system property $DIRECTORY_PROPERTY to a directory that is writable and not mounted noexec"
+            LoadException("cannot extract the native library to $directory: $error; $fix", error)
         } catch (error: LoadException) {
             error
         }
@@ -86,10 +88,31 @@ private fun loadCopy(resource: URL, file: String) {
     throw failures.first().also { first -> failures.drop(1).forEach(first::addSuppressed) }
 }
 
-/** Copies [resource] to a new private directory in [parent], where other users cannot replace it. */
+private fun loadCopyIn(directory: Path, resource: URL, file: String) {
+    if (Platform.isWindows()) {
+        deleteLeftovers(directory)
+    }
+    val copy = extract(resource, directory)
+    val configured = System.getProperty(DIRECTORY_PROPERTY)
+    try {
+        // JNA has only one attempt to load its own library, so the directory is tested first.
+        if (!Platform.isWindows() && copy.toFile().setExecutable(true) && !Files.isExecutable(copy)) {
+            throw IOException("files in this directory cannot be executed")
+        }
+        // JNA would extract that library into the home directory, which may be mounted `noexec`.
+        System.setProperty(DIRECTORY_PROPERTY, configured ?: directory.toString())
+        loadLibrary(copy.toString(), file)
+    } finally {
+        if (configured == null) {
+            System.clearProperty(DIRECTORY_PROPERTY)
+        }
+        deleteOrMark(copy)
+    }
+}
+
+/** Copies [resource] to a new directory in [parent]. The JDK makes it private, so other users cannot replace the copy. */
 internal fun extract(resource: URL, parent: Path): Path {
-    val permissions = PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------"))
-    val directory = Files.createTempDirectory(parent, "leasehold-", permissions)
+    val directory = Files.createTempDirectory(parent, DIRECTORY_PREFIX)
     val copy = directory.resolve(resource.path.substringAfterLast('/'))
     try {
         // The JVM's jar cache would keep the jar open.
@@ -102,14 +125,38 @@ internal fun extract(resource: URL, parent: Path): Path {
     return copy
 }
 
-private fun loadFile(path: Path, file: String) {
+/** Deletes [copy] and its directory. Windows cannot delete a loaded library, so there it is marked for a later process. */
+internal fun deleteOrMark(copy: Path) {
+    // A loaded library outlives its file. On NFS, deleting the directory fails.
+    runCatching {
+        if (copy.toFile().delete()) {
+            Files.delete(copy.parent)
+        } else {
+            Files.createFile(copy.resolveSibling(LEFTOVER_MARKER))
+        }
+    }
+}
+
+/** Deletes the marked copies in [parent] that are no longer loaded. A copy without a marker is about to be loaded. */
+internal fun deleteLeftovers(parent: Path) {
+    for (directory in parent.toFile().listFiles { _, name -> name.startsWith(DIRECTORY_PREFIX) }.orEmpty()) {
+        val marker = File(directory, LEFTOVER_MARKER)
+        if (marker.exists() && File(directory, System.mapLibraryName(LIBRARY_NAME)).delete()) {
+            marker.delete()
+            directory.delete()
+        }
+    }
+}
+
+/** Loads the library from [location], which is a path or a name. Errors call it [file]. */
+private fun loadLibrary(location: String, file: String) {
     try {
         // Loaded before uniffi's classes are, because a class whose initialization fails stays unusable.
-        library = NativeLibrary.getInstance(path.toString())
+        library = NativeLibrary.getInstance(location)
     } catch (error: LinkageError) {
         throw loadException(file, error)
     }
-    System.setProperty(PATH_PROPERTY, path.toString())
+    System.setProperty(PATH_PROPERTY, location)
     initialize(file)
 }
 

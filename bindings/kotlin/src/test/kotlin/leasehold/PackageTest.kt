@@ -9,10 +9,13 @@ import java.util.zip.ZipEntry
 import java.util.zip.ZipFile
 import java.util.zip.ZipOutputStream
 import kotlin.io.path.createDirectories
+import kotlin.io.path.createFile
+import kotlin.io.path.deleteExisting
 import kotlin.io.path.listDirectoryEntries
 import kotlin.io.path.name
 import kotlin.io.path.readBytes
 import kotlin.io.path.readText
+import kotlin.io.path.writeBytes
 import kotlin.io.path.writeText
 import kotlin.test.assertContains
 import kotlin.test.assertContentEquals
@@ -69,6 +72,35 @@ private const val CODEC_EXAMPLE = """
     }
 """
 
+/** A Java program that leaks a lease, and prints which logging API reports that. It poses as the VM in its argument. */
+private const val LEAK_EXAMPLE = """
+    import java.util.concurrent.*;
+    import java.util.logging.Logger;
+    import leasehold.*;
+
+    class LeakExample {
+        public static void main(String[] arguments) throws Exception {
+            System.setProperty("java.vm.name", arguments[0]);
+            CompletableFuture<String> api = new CompletableFuture<>();
+            Logger logger = Logger.getLogger("leasehold");
+            logger.setFilter(record -> {
+                boolean isBridged = StackWalker.getInstance().walk(all -> all.anyMatch(it -> it.getClassName().startsWith("sun.util.logging")));
+                api.complete(isBridged ? "System.Logger" : "java.util.logging");
+                return false;
+            });
+            BlockingClient client = Leasehold.connect("memory://").blocking();
+            client.acquire("leaked");
+            // Only a garbage collection finds the lease.
+            while (!api.isDone()) {
+                System.gc();
+                Thread.sleep(10);
+            }
+            System.out.println(api.get());
+            java.lang.ref.Reference.reachabilityFence(logger);
+        }
+    }
+"""
+
 /** The installed jar works in an empty Maven project, and reports a clear error if its native library cannot load. */
 @TestInstance(TestInstance.Lifecycle.PER_CLASS)
 internal class PackageTest {
@@ -109,7 +141,7 @@ internal class PackageTest {
                 <dependency>
                   <groupId>leasehold</groupId>
                   <artifactId>leasehold-kotlin</artifactId>
-                  <version>0.1.0</version>
+                  <version>${version("leasehold-kotlin")}</version>
                 </dependency>
               </dependencies>
               <build>
@@ -124,6 +156,7 @@ internal class PackageTest {
         Files.copy(Path.of("src/test/java/First.java"), sources.resolve("First.java"))
         sources.resolve("AsyncExample.java").writeText(ASYNC_EXAMPLE)
         sources.resolve("CodecExample.java").writeText(CODEC_EXAMPLE)
+        sources.resolve("LeakExample.java").writeText(LEAK_EXAMPLE)
         maven(project, "compile", "dependency:build-classpath", "-Dmdep.outputFile=$project/classpath", "-DincludeScope=runtime")
     }
 
@@ -193,6 +226,59 @@ internal class PackageTest {
         val failed = runFirstExample(jar, missingDir, url, "-Djna.tmpdir=$missingDir", "-Djna.nosys=true", "-Djna.boot.library.path=${extractJnaLibrary()}")
         assertEquals(1, failed.exitCode)
         assertContains(failed.stderr, "cannot extract the native library to $missingDir")
+    }
+
+    @Test
+    fun `the library loads unless both the home and the temporary directory are mounted noexec`() {
+        val home = tempDir()
+        val tmpDir = tempDir()
+        fun runWithNoexec(vararg directories: Path): ProcessResult {
+            val mounts = directories.joinToString("") { "mount -t tmpfs -o noexec none '$it' && " }
+            val launcher = listOf("unshare", "--map-root-user", "--mount", "sh", "-c", mounts + "exec \"$@\"", "sh")
+            assumeTrue(runCatching { ProcessBuilder(launcher + "true").start().waitFor() }.getOrNull() == 0, "needs user namespaces")
+            val options = listOf("-Duser.home=$home", "-Djava.io.tmpdir=$tmpDir")
+            val env = mapOf("LEASEHOLD_URL" to "memory://", "XDG_CACHE_HOME" to "")
+            return awaitExit(startJvm(classPathWith(jar), "First", options = options, env = env, launcher = launcher), "First")
+        }
+        for (directory in listOf(home, tmpDir)) {
+            val result = runWithNoexec(directory)
+            assertEquals(0 to "", result.exitCode to result.stderr)
+        }
+        assertContains(runWithNoexec(home, tmpDir).stderr, "set the system property jna.tmpdir")
+    }
+
+    @Test
+    fun `a copy that cannot be deleted, as on Windows, is deleted later`() {
+        val parent = tempDir()
+        val name = System.mapLibraryName("leasehold_uniffi")
+        val aboutToLoad = parent.resolve("leasehold-1").createDirectories().resolve(name).createFile()
+        // A directory that is not empty stands in for a loaded library.
+        val copy = parent.resolve("leasehold-2").resolve(name).createDirectories()
+        val obstacle = copy.resolve("loaded").createFile()
+        deleteOrMark(copy)
+        deleteLeftovers(parent)
+        obstacle.deleteExisting()
+        deleteLeftovers(parent)
+        assertEquals(listOf(aboutToLoad.parent), extractedFiles(parent))
+        assertTrue(Files.exists(aboutToLoad))
+    }
+
+    @Test
+    fun `without an SLF4J provider, warnings go to the system logger`() {
+        val result = awaitExit(startJvm(classPathWith(jar), "LeakExample", "OpenJDK"), "LeakExample")
+        assertEquals(ProcessResult(0, "System.Logger\n", ""), result)
+    }
+
+    /** JNA recognizes Android by the VM's name. LD_LIBRARY_PATH stands in for the app's jniLibs. */
+    @Test
+    fun `on Android, the library comes from the app and warnings go to the JDK's logging`() {
+        assumeTrue(Platform.isLinux(), "needs Linux")
+        val jniLibs = extractJnaLibrary()
+        val classPath = classPathWith(jarWithLibrary(null))
+        fun runApp() = awaitExit(startJvm(classPath, "LeakExample", "Dalvik", env = mapOf("LD_LIBRARY_PATH" to "$jniLibs")), "LeakExample")
+        assertContains(runApp().stderr, "libleasehold_uniffi.so in jniLibs")
+        jniLibs.resolve("libleasehold_uniffi.so").writeBytes(ZipFile(jar).use { it.getInputStream(it.getEntry(library)).readBytes() })
+        assertEquals(ProcessResult(0, "java.util.logging\n", ""), runApp())
     }
 
     @Test

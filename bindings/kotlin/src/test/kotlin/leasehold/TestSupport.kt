@@ -174,11 +174,12 @@ internal fun startJvm(
     vararg arguments: String,
     options: List<String> = emptyList(),
     env: Map<String, String> = emptyMap(),
+    launcher: List<String> = emptyList(),
 ): Process {
     val java = "${System.getProperty("java.home")}/bin/java"
     // Java 24 and later print a warning if native access has not been enabled.
     val nativeAccess = if (Runtime.version().feature() < 24) emptyList() else listOf("--enable-native-access=ALL-UNNAMED")
-    val commandLine = listOf(java, "-XX:TieredStopAtLevel=1") + nativeAccess + options + listOf("-cp", classPath, main) + arguments
+    val commandLine = launcher + listOf(java, "-XX:TieredStopAtLevel=1") + nativeAccess + options + listOf("-cp", classPath, main) + arguments
     return ProcessBuilder(commandLine).apply { environment().putAll(env) }.start()
 }
 
