@@ -10,7 +10,16 @@ permissions:
   contents: read
 
 jobs:
+  # Every other job depends on this one, so nothing is published with a wrong version or without the repository's URL.
+  manifests:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - if: github.event_name == 'push'
+        run: scripts/version --tag "$GITHUB_REF_NAME"
+
   native:
+    needs: manifests
     strategy:
       fail-fast: false
       matrix:
@@ -40,11 +49,34 @@ jobs:
       - uses: actions/download-artifact@v5
         with: { pattern: native-*, path: target/native, merge-multiple: true }
       - run: make package-assemble TARGETS="$(cd target/native && echo *)"
-      - name: Check that the tag names this version
-        if: github.event_name == 'push'
-        run: ls "dist/crate/leasehold-${GITHUB_REF_NAME#v}.crate"
       - uses: actions/upload-artifact@v4
         with: { name: dist, path: dist }
+
+  # The runner has the NDK.
+  android:
+    needs: assemble
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - run: cargo install --locked cargo-ndk@4.1.2
+      - run: make package-android
+      - uses: actions/upload-artifact@v4
+        with: { name: mobile-android, path: dist/aar }
+
+  apple:
+    needs: manifests
+    runs-on: macos-15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - run: make package-apple
+      # Linking and running a program shows whether the module map lists every system library.
+      - run: swift run --package-path target/stage/xcframework/Leasehold example
+      - uses: actions/upload-artifact@v4
+        with: { name: mobile-apple, path: dist/xcframework }
 
   test:
     needs: assemble
@@ -84,7 +116,7 @@ jobs:
   # The registries of Python, Node and Rust trust this workflow and environment, so they need no stored token.
   pypi:
     if: github.event_name == 'push'
-    needs: [test, test-musl]
+    needs: [test, test-musl, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { id-token: write }
@@ -97,7 +129,7 @@ jobs:
 
   npm:
     if: github.event_name == 'push'
-    needs: [test, test-musl]
+    needs: [test, test-musl, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { id-token: write }
@@ -114,7 +146,7 @@ jobs:
 
   crates:
     if: github.event_name == 'push'
-    needs: [test, test-musl]
+    needs: [test, test-musl, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { contents: read, id-token: write }
@@ -130,7 +162,7 @@ jobs:
 
   maven:
     if: github.event_name == 'push'
-    needs: [test, test-musl]
+    needs: [test, test-musl, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     steps:
@@ -154,16 +186,18 @@ jobs:
           MAVEN_PASSWORD: ${{ secrets.MAVEN_PASSWORD }}
           MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
 
-  # The command and the Swift package have no registry.
+  # The command and the Swift packages have no registry. The AAR is not in one until it has been run on a device.
   archives:
     if: github.event_name == 'push'
-    needs: [test, test-musl]
+    needs: [test, test-musl, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { contents: write }
     steps:
       - uses: actions/download-artifact@v5
         with: { name: dist, path: dist }
-      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --generate-notes dist/cli/* dist/swift/*
+      - uses: actions/download-artifact@v5
+        with: { pattern: mobile-*, path: dist/mobile, merge-multiple: true }
+      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --generate-notes dist/{cli,swift,mobile}/*
         env:
           GH_TOKEN: ${{ github.token }}

@@ -177,6 +177,8 @@
         <includes>
           <include>LICENSE-MIT</include>
           <include>LICENSE-APACHE</include>
+          <!-- From packaging/build/jar. -->
+          <include>THIRD-PARTY-NOTICES</include>
         </includes>
       </resource>
     </resources>

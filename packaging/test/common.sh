@@ -89,3 +89,10 @@ check_command() {
 check_size() {
   check "${1##*/} is under $2 MB" test "$(wc -c <"$1")" -lt "${2}000000"
 }
+
+# Usage: check_notices FILE [CRATE]
+#
+# Checks that FILE has the licence of a crate that the package links, by default ring.
+check_notices() {
+  check "it has the third-party notices" grep -q "^${2:-ring} [0-9]" "$1"
+}

@@ -2,7 +2,7 @@
 
 # The first list keeps cargo busy, and the second downloads and runs the other tools.
 CARGO_CHECKS := check-format check-lints check-docs check-features check-wasm32 check-apple
-OTHER_CHECKS := check-scripts check-workflows check-licenses check-python check-frameworks-python check-node
+OTHER_CHECKS := check-scripts check-workflows check-tooling check-licenses check-python check-frameworks-python check-node
 .PHONY: checks preflight-check $(CARGO_CHECKS) $(OTHER_CHECKS) check-stubs
 checks: $(VENV)/ready
 	@code=0; $(call together,$(CARGO_CHECKS),$(OTHER_CHECKS)) || code=$$?; $(SUBMAKE) check-stubs; exit $$code
@@ -54,9 +54,12 @@ check-python: $(VENV)/for-check ## Check the types, lints and formatting of the 
 	  mypy --strict --exclude frameworks examples; \
 	  mypy --strict scripts/scenarios; \
 	  mypy --strict scripts/public-api; \
-	  mypy --strict docs/site ops/tests; \
+	  mypy --strict scripts/version; \
+	  mypy --strict packaging/notices; \
+	  mypy --strict docs/site ops/tests scripts/tests; \
 	  mypy --strict docs/tests; \
-	  ruff check --config python/pyproject.toml scripts/scenarios scripts/public-api docs/site docs/tests ops/tests; \
+	  ruff check --config python/pyproject.toml scripts/{scenarios,public-api,version,tests} packaging/notices \
+	    docs/site docs/tests ops/tests; \
 	  cd python; mypy --strict .; ruff check .; ruff format --check .'
 
 # `make test` reuses this build.
@@ -82,6 +85,9 @@ check-node: node/node_modules/ready ## Check the types and formatting of the Typ
 check-licenses: ## Check the licences and sources of the Rust dependencies against deny.toml
 	@$(SUITE) run licenses --needs '$(FETCH_TOOL) cargo-deny' -- \
 	  $(TOOLS)/cargo-deny/bin/cargo-deny --locked check licenses bans sources
+
+check-tooling: $(VENV)/for-test ## Check that all files have one version, and test the build and release scripts
+	@$(SUITE) run tooling -- $(PYTEST) --quiet scripts/tests
 
 # actionlint also runs shellcheck, on the workflows' scripts.
 WITH_LINTERS := PATH=$$PATH:$(TOOLS)/shellcheck/bin:$(TOOLS)/actionlint/bin

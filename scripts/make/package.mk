@@ -21,6 +21,14 @@ package-assemble: .cache/packaging/ready node/node_modules/ready $(if $(filter w
 	@for package in $(PACKAGES); do echo "== $$package"; packaging/build/$$package $(TARGETS); done
 	@wc -c dist/*/* | awk '$$2 != "total" { printf "%6.1f MB  %s\n", $$1 / 1e6, $$2 }'
 
+.PHONY: package-android package-apple
+package-android: preflight .cache/packaging/ready ## Build the AAR from the jar in dist; needs the Android NDK and cargo-ndk
+	packaging/build/android
+	packaging/build/aar
+
+package-apple: preflight .cache/packaging/ready ## Build the Swift package with an XCFramework for macOS and iOS; needs Xcode
+	packaging/build/xcframework
+
 .PHONY: test-packages
 test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready node/node_modules/ready ## Install each package from dist into an empty project, and test it there
 	@[ -d dist ] || { echo "there are no packages to test: run \`make package\` first" >&2; exit 1; }
