@@ -7,8 +7,8 @@ ifneq ($(words $(CURDIR))$(strip $(foreach c,$(UNSAFE_CHARS),$(findstring $c,$(C
 $(error make can't handle "$(CURDIR)": move the checkout to a path without spaces and without $(UNSAFE_CHARS))
 endif
 
-SHELL := bash
-.SHELLFLAGS := -euo pipefail -c
+# macOS has make 3.81 and bash 3.2. That make ignores .SHELLFLAGS, so the options are part of SHELL.
+SHELL := bash -euo pipefail
 .DELETE_ON_ERROR:
 # Parallel cargo invocations would only block on the target directory's lock. See `together` below.
 .NOTPARALLEL:
