@@ -182,6 +182,7 @@ pub(in crate::store) enum ScriptSet<'a> {
 }
 
 impl ScriptSet<'_> {
+    #[cfg_attr(not(feature = "redis"), allow(unused_variables))]
     fn calls(self, command: &str) -> bool {
         match self {
             Self::Queue(_) => true,
