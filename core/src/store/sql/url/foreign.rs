@@ -28,22 +28,24 @@ const ALIASES: [(&str, &[&str]); 12] = [
 /// which locks are used nor how the connection is secured.
 const IGNORED: &str = "\
     acquiretimeout adapter advisorylocks allowloadlocalinfile allowmultiqueries assumeminserverversion \
-    autocommit autoreconnect autosave binaryparameters binaryprefix binarytransfer charactersetresults \
-    characterencoding charset checkouttimeout clientencoding collation commandtimeout connectioncollation \
-    connectionlimit connectiontimezone connhealthchecks connmaxage createdatabaseifnotexist datestrings \
-    defaultqueryexecmode defaultrowfetchsize elidesetautocommits encoding failoverreadonly \
+    autocommit autoreconnect autoreconnectforpools autosave bignumberstrings binaryparameters \
+    binaryprefix binarytransfer characterencoding charactersetresults charset checkouttimeout \
+    clientencoding collation commandtimeout connectioncollation connectionlimit connectiontimezone \
+    connhealthchecks connmaxage createdatabaseifnotexist datestrings decimalnumbers defaultqueryexecmode \
+    defaultrowfetchsize elidesetautocommits enablekeepalive encoding failoverreadonly \
     fallbackapplicationname hostrecheckseconds idleintransactionsessiontimeout idletimeoutmillis \
     interpolateparams loadbalancehosts loc localinfile locktimeout loggerlevel logservererrordetail \
     maintaintimestats max maxallowedpacket maxconnectionlifetime maxidleconnectionlifetime maxlifetime \
     maxoverflow maxpoolsize maxreconnects min minpoolsize multiplestatements multistatements \
-    nullcatalogmeanscurrent parsetime permitmysqlscheme pgbouncer preferquerymode programname querytimeout \
-    queuelimit readonly readtimeout reapingfrequency reconnect rewritebatchedinserts \
-    rewritebatchedstatements servertimezone serverversion sockettimeout statementcachecapacity \
-    statementcachesize statementlimit statementtimeout stringtype supa supportbignumbers \
-    targetservertype targetsessionattrs tcpkeepalive tcpnodelay tcpusertimeout timeout tinyint1isbit \
-    useaffectedrows usecompression usecursorfetch usejdbccomplianttimezoneshift uselegacydatetimecode \
-    uselibpqcompat uselocalsessionstate useserverprepstmts useunicode waitforconnections workaround \
-    writetimeout zerodatetimebehavior";
+    namedplaceholders nullcatalogmeanscurrent parsetime permitmysqlscheme pgbouncer preferquerymode \
+    programname querytimeout queuelimit readonly readtimeout reapingfrequency reconnect \
+    rewritebatchedinserts rewritebatchedstatements servertimezone serverversion sockettimeout \
+    sslcompression statementcachecapacity statementcachemode statementcachesize statementlimit \
+    statementtimeout stringtype supa supportbignumbers targetservertype targetsessionattrs tcpkeepalive \
+    tcpnodelay tcpusertimeout timeout tinyint1isbit useaffectedrows usecompression usecursorfetch \
+    usejdbccomplianttimezoneshift uselegacydatetimecode uselibpqcompat uselocalsessionstate \
+    useserverprepstmts usetimezone useunicode waitforconnections workaround writetimeout \
+    zerodatetimebehavior";
 const IGNORED_PREFIXES: [&str; 5] = ["cache", "keepalive", "pool", "prepare", "prepstmt"];
 
 /// These set the session's time zone, on which the times in ShedLock's table can depend.
@@ -73,6 +75,9 @@ pub(super) fn translate(
     for (name, value) in parameters {
         let key = key(name);
         let (name, value) = match key.as_str() {
+            key if !matches!(key, "password" | "passwd") && contains_parameter(value) => {
+                return Err("has a ? or ; between two parameters: separate them with &".into());
+            }
             _ if flags.apply(&key, value)? => continue,
             "pgbouncer" if value == "true" && !mysql => ("listen", "no".to_owned()),
             "connecttimeout" if mysql && name == "connectTimeout" => in_seconds(value),
@@ -97,13 +102,18 @@ pub(super) fn translate(
         };
         translated.push((name.to_owned(), value));
     }
-    let stated = translated.iter().rfind(|(name, _)| name == "sslmode");
-    let stated = stated.map(|(_, value)| TlsMode::parse(value)).transpose()?;
-    if let Some(mode) = flags.mode(stated).filter(|mode| Some(*mode) != stated) {
+    let stated = translated.iter().filter(|(name, _)| name == "sslmode");
+    let stated: Vec<_> = stated.map(|(_, it)| TlsMode::parse(it)).collect::<Result<_, _>>()?;
+    if let Some(mode) = flags.mode(stated.iter().max().copied()).filter(|mode| stated != [*mode]) {
         translated.retain(|(name, _)| name != "sslmode");
         translated.push(("sslmode".to_owned(), mode.name().to_owned()));
     }
     Ok(translated)
+}
+
+/// Detects `a=1?b=2`, the result of appending `?b=2` to a URL that already has parameters.
+fn contains_parameter(value: &str) -> bool {
+    value.split(['?', ';']).skip(1).any(|rest| rest.contains('='))
 }
 
 /// Returns a name in lower case and without separators, because drivers differ in those.
@@ -121,7 +131,7 @@ fn own_name(foreign: &str) -> Option<&'static str> {
 fn is_ignored(key: &str, value: &str) -> Result<bool, String> {
     let for_mysql = || Some(UNSUPPORTED.iter().find(|(name, _)| *name == key)?.1);
     match libpq::harmless_values(key).or_else(for_mysql) {
-        Some(harmless) if harmless.contains(&value) => Ok(true),
+        Some(harmless) if harmless.iter().any(|it| it.eq_ignore_ascii_case(value)) => Ok(true),
         Some(_) => Err(format!(
             "has a value of {key} that leasehold does not support, and ignoring it could weaken the \
              connection: remove it if that is acceptable"

@@ -45,6 +45,7 @@ fn tls_modes_follow_the_vendors_clients() {
         ("postgres://u@h/d?sslmode=require", true, Some(TlsVerify::None)),
         ("postgres://u@h/d?sslmode=require&sslrootcert=ca", true, Some(TlsVerify::Ca)),
         ("postgres://u@h/d?sslrootcert=system", true, Some(TlsVerify::Full)),
+        ("postgres://u@h/d?sslrootcert=system&sslmode=prefer", true, Some(TlsVerify::Full)),
         ("postgres://u@h/d?sslmode=verify-full", true, Some(TlsVerify::Full)),
         ("mysql://u@h/d?ssl-ca=ca", true, Some(TlsVerify::Ca)),
         ("mysql://u@h/d?ssl-mode=VERIFY_IDENTITY", true, Some(TlsVerify::Full)),
@@ -142,6 +143,8 @@ fn other_drivers_tls_switches_are_honoured() {
         ("mysql://u@h/d?sslaccept=accept_invalid_certs", "require"),
         (r#"mysql://u@h/d?ssl={"rejectUnauthorized":true}"#, "verify-full"),
         ("mysql://u@h/d?tls=true", "verify-full"),
+        ("mysql://u@h/d?tls=true&ssl-mode=PREFERRED", "verify-full"),
+        ("mysql://u@h/d?ssl-mode=VERIFY_IDENTITY&sslmode=disable", "verify-full"),
         ("mysql://u@h/d?tls=skip-verify", "require"),
         ("mysql+pymysql://u@h/d?ssl_verify_identity=true", "verify-full"),
     ] {
@@ -167,6 +170,9 @@ fn no_security_setting_is_ignored() {
         "trustCertificateKeyStoreUrl=file",
         "enabledTLSProtocols=TLSv1.3",
         "allowPublicKeyRetrieval=false",
+        "connection_limit=5?sslmode=verify-full",
+        "serverTimezone=UTC;useSSL=true",
+        "application_name=a?password=p",
     ] {
         for scheme in ["postgres", "jdbc:mysql"] {
             SqlUrl::parse(&format!("{scheme}://u@h/d?{parameter}")).expect_err(parameter);

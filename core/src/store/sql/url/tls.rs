@@ -39,7 +39,7 @@ impl TlsMode {
 pub(super) struct TlsFlags {
     mysql: bool,
     minimum: Option<TlsMode>,
-    /// Whether `ssl=true` and `useSSL=true` also verify the server, if the URL has no mode.
+    /// Whether `ssl=true` and `useSSL=true` also verify the server, if no mode requires TLS.
     ssl_verifies: bool,
     use_ssl_verifies: bool,
     verification_is_implied: bool,
@@ -122,7 +122,9 @@ impl TlsFlags {
     /// Returns the mode that results from the switches and the URL's `stated` mode.
     pub(super) fn mode(&self, stated: Option<TlsMode>) -> Option<TlsMode> {
         let is_implied = self.verification_is_implied && !self.verification_is_waived;
-        stated.or(is_implied.then_some(TlsMode::VerifyFull)).max(self.minimum)
+        // As in pgJDBC, a mode that requires TLS says how much to verify.
+        let is_open = stated < Some(TlsMode::Require);
+        stated.max((is_implied && is_open).then_some(TlsMode::VerifyFull)).max(self.minimum)
     }
 }
 
@@ -147,7 +149,7 @@ impl TlsParameters {
         if mode == TlsMode::Disable {
             return Ok((None, false));
         }
-        let required = mode >= TlsMode::Require;
+        let required = mode >= TlsMode::Require || self.ca.as_deref() == Some("system");
         let ca = self.ca.or_else(|| environment.default_ca().filter(|_| required));
         let verify = match (mode, ca.as_deref()) {
             (TlsMode::VerifyFull, _) | (_, Some("system")) => TlsVerify::Full,
