@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::select_ok;
+use futures_util::future::{join_all, select_ok};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -148,6 +148,16 @@ impl Connector {
             }
         }
         Err(error)
+    }
+
+    /// Returns the number of the URL's hosts that accept writes.
+    pub(super) async fn count_writable_hosts(&self) -> Result<usize> {
+        let url = self.url_with_credentials(Role::Requests).await?;
+        let deadline = self.env.now() + MIN_HOST_TIMEOUT;
+        let connect =
+            |host| timeout_at(&self.env, deadline, self.connect_to(Arc::clone(&url), host, None));
+        let results = join_all((0..url.hosts.len()).map(connect)).await;
+        Ok(results.into_iter().flatten().flatten().count())
     }
 
     /// Checks in the background whether the primary has been deposed, and then replaces it.

@@ -61,11 +61,28 @@ async fn run(connector: &Connector, findings: &mut Vec<Finding>) -> Result<()> {
     }
     findings.extend(unless_rejected("durability", checks.durability().await)?);
     findings.extend(unless_rejected("replication", checks.replication().await)?);
+    findings.extend(primaries(connector).await?);
     findings.extend(checks.clock().await?);
     if url.listen {
         findings.extend(unless_rejected("notifications", checks.notifications().await)?);
     }
     Ok(())
+}
+
+async fn primaries(connector: &Connector) -> Result<Option<Finding>> {
+    if connector.sql.url.hosts.len() == 1 {
+        return Ok(None);
+    }
+    let count = connector.count_writable_hosts().await?;
+    Ok((count > 1).then(|| {
+        let message = format!(
+            "{count} of the URL's hosts accept writes, and clients on different servers do not \
+             exclude each other"
+        );
+        let fix =
+            "unless they all lead to one server, list only the primary and read-only standbys";
+        Finding::new(Severity::Warning, "MULTIPLE_PRIMARIES", message, fix)
+    }))
 }
 
 /// Reports a check as skipped if the server rejected its query.

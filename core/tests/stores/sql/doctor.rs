@@ -58,6 +58,8 @@ fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> St
     admin.run("INSERT INTO leasehold_locks (name, last_token, expires_at) VALUES ('x', 7, 0)");
     assert_app(&[]);
     assert_findings(&url, &[]);
+    let twice = url.replace('@', &format!("@127.0.0.1:{},", server.port()));
+    assert_findings(&twice, &["warning MULTIPLE_PRIMARIES: 2 of the URL's hosts"]);
     assert_skew_is_found(&url);
     let rows =
         "SELECT last_token FROM leasehold_locks UNION ALL SELECT last_token FROM leasehold_kv";
