@@ -168,7 +168,7 @@ impl Monitor {
                 let busy = if result.is_ok() { finished.since(started) } else { Duration::ZERO };
                 scans.borrow_mut().entry(store.clone()).or_default().update(started, result);
                 publish(scans.borrow().clone());
-                let pause = self.interval.max(busy * PAUSE_FACTOR) * slowdown;
+                let pause = (self.interval * slowdown).max(busy * PAUSE_FACTOR);
                 tokio::select! {
                     () = self.env.sleep_until(finished + pause) => {}
                     () = rescan => {}

@@ -6,11 +6,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::SystemTime;
 
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
+use leasehold::raw::Timestamp;
 use leasehold::recipes::{JobInfo, SagaInfo, SagaState};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::family::Family;
@@ -43,7 +43,7 @@ pub(super) async fn get(State(app): State<Arc<App>>) -> Result<impl IntoResponse
     let snapshot = app.locks.borrow().clone();
     add_reachability(&mut registry, &snapshot);
     add_locks(&mut registry, &snapshot, &app.groups);
-    add_jobs(&mut registry, &app.jobs.borrow(), app.monitor.env.timestamp().wall());
+    add_jobs(&mut registry, &app.jobs.borrow(), app.monitor.env.timestamp());
     add_sagas(&mut registry, &app.sagas.borrow());
     let mut text = String::new();
     encode(&mut text, &registry).map_err(|_| ApiError::internal("failed to encode the metrics"))?;
@@ -83,18 +83,20 @@ fn add_locks(registry: &mut Registry, snapshot: &Snapshot, prefixes: &BTreeSet<S
     }
 }
 
-fn add_jobs(registry: &mut Registry, scans: &Scans<JobInfo>, now: SystemTime) {
+fn add_jobs(registry: &mut Registry, scans: &Scans<JobInfo>, now: Timestamp) {
     let help = "Time since the first tick that an overdue job did not start, otherwise 0";
     let gauges = register(registry, "job_overdue_seconds", help);
-    let overdue_for = |job: &JobInfo| {
-        job.overdue_since.and_then(|since| now.duration_since(since).ok()).unwrap_or_default()
+    // It is measured at the scan, because the job may have run since.
+    let overdue_for = |store: &str, job: &JobInfo| {
+        let read_at = now.wall() - now.now.since(scans.get(store)?.read_at?);
+        read_at.duration_since(job.overdue_since?).ok()
     };
     let mut jobs: Vec<_> =
         monitor::items(scans).filter(|(_, job)| job.schedule.is_some()).collect();
-    jobs.sort_by_key(|(_, job)| Reverse(overdue_for(job)));
+    jobs.sort_by_key(|(store, job)| Reverse(overdue_for(store, job)));
     for (store, job) in jobs.into_iter().take(MAX_JOBS) {
         let labels = [("store", store), ("job_name", job.name.as_str())];
-        set(&gauges, &labels, overdue_for(job).as_secs_f64());
+        set(&gauges, &labels, overdue_for(store, job).unwrap_or_default().as_secs_f64());
     }
 }
 
