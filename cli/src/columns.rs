@@ -35,8 +35,8 @@ impl Column {
 
 /// Returns the width of the terminal, or `None` if stdout is not one. A pipe must get whole names.
 pub(crate) fn terminal_width() -> Option<usize> {
-    let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
-    Some(usize::from(size.ws_col)).filter(|width| *width > 0)
+    let (terminal_size::Width(width), _) = terminal_size::terminal_size_of(std::io::stdout())?;
+    Some(width.into())
 }
 
 /// Formats the headings and `rows`, whose cells must already be escaped.

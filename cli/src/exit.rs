@@ -6,7 +6,6 @@
 use std::process::ExitCode;
 
 use leasehold::ErrorKind;
-use rustix::process::Signal;
 
 /// The exit codes of `leasehold` itself, as opposed to those of the supervised program.
 pub(crate) mod code {
@@ -35,6 +34,9 @@ pub(crate) mod code {
 pub(crate) enum Exit {
     /// Exit with this code.
     Code(u8),
+    /// Exit with the program's own code on Windows, where it has 32 bits.
+    #[cfg_attr(unix, allow(dead_code))]
+    Status(i32),
     /// Terminate by SIGINT after Ctrl-C, so that a calling shell script stops instead of running
     /// its next line. The shell reports status 130.
     Interrupted {
@@ -46,6 +48,7 @@ pub(crate) enum Exit {
 
 impl Exit {
     /// Returns the exit code 128 + `signal`.
+    #[cfg(unix)]
     pub(crate) fn signal(signal: i32) -> Self {
         Self::Code(code::SIGNAL_BASE.saturating_add(u8::try_from(signal).unwrap_or(u8::MAX)))
     }
@@ -54,15 +57,9 @@ impl Exit {
     pub(crate) fn finish(self) -> ExitCode {
         match self {
             Self::Code(code) => ExitCode::from(code),
+            Self::Status(code) => std::process::exit(code),
             Self::Interrupted { group } => {
-                leasehold_process::restore_default(Signal::INT);
-                // A process can always signal itself. The exit code below is an equivalent
-                // fallback.
-                let _ = if group {
-                    rustix::process::kill_current_process_group(Signal::INT)
-                } else {
-                    rustix::process::kill_process(rustix::process::getpid(), Signal::INT)
-                };
+                crate::supervise::exit_by_interrupt(group);
                 ExitCode::from(code::SIGNAL_BASE + 2)
             }
         }

@@ -27,6 +27,7 @@ use std::time::Duration;
 const EXIT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
+    #[cfg(unix)]
     if std::env::args_os().nth(1).is_some_and(|arg| arg == supervise::KILLER_ARG) {
         return supervise::killer_main();
     }

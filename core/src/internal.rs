@@ -18,9 +18,9 @@ pub use crate::store::sql::{SqlStore, SqlUrl};
 pub use crate::store::sqlite::SqliteStore;
 pub use crate::sys::ForkSafeOnce;
 pub use crate::sys::fork::{ForkLocal, generation as fork_generation};
-#[cfg(feature = "native")]
-pub use crate::sys::thread;
 pub use crate::sys::wall_time::{from_micros, to_micros};
+#[cfg(feature = "native")]
+pub use crate::sys::{host_name, thread};
 #[cfg(feature = "native")]
 pub use crate::watchdog::stop_renewing;
 

@@ -3,12 +3,11 @@
 //! A terminated worker runs no more JavaScript, so its environment's cleanup hook releases its leases.
 //! For the process, Node's "exit" event is too early, because workers and the thread pool still run
 //! after it. The C library's exit hook runs after Node has stopped both.
-
-#![allow(unsafe_code, reason = "the standard library has no exit hooks")]
+//!
+//! On Windows, a library's exit hook runs only after all other threads have been killed. There the
+//! cleanup hook waits for its releases instead, and after `process.exit()` the leases expire.
 
 use std::cell::RefCell;
-use std::ffi::c_int;
-use std::sync::Once;
 use std::time::Duration;
 
 use leasehold_ffi::LeaseHandle;
@@ -24,28 +23,22 @@ thread_local! {
     static LEASES: RefCell<Vec<LeaseHandle>> = RefCell::default();
 }
 
-// SAFETY: declared as in stdlib.h, and safe to call from any thread with any function.
-unsafe extern "C" {
-    safe fn atexit(hook: extern "C" fn()) -> c_int;
-    /// Bun exits this way on Linux. macOS does not have the function.
-    #[cfg(target_os = "linux")]
-    safe fn at_quick_exit(hook: extern "C" fn()) -> c_int;
-}
-
 /// Registers the exit hooks.
 ///
 /// The hooks point into this module, so it must stay loaded. The caller ensures that by first
 /// creating a napi `ThreadsafeFunction`.
 pub(crate) fn register(env: &Env) -> napi::Result<()> {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        // These calls fail only if memory is exhausted. The leases then expire after the exit.
-        atexit(at_process_exit);
-        #[cfg(target_os = "linux")]
-        at_quick_exit(at_process_exit);
-    });
-    let release = |()| LEASES.take().iter().for_each(|lease| drop(lease.release()));
-    env.add_env_cleanup_hook((), release).map(drop)
+    #[cfg(unix)]
+    process::register();
+    env.add_env_cleanup_hook((), |()| release_leases_of_thread()).map(drop)
+}
+
+fn release_leases_of_thread() {
+    let releases: Vec<_> = LEASES.take().iter().map(LeaseHandle::release).collect();
+    if cfg!(windows) {
+        // After one timeout, the store is not going to confirm the others either.
+        let _ = releases.iter().all(|release| release.wait_timeout(TIMEOUT));
+    }
 }
 
 /// Records `lease`, so that it is released when the current JavaScript thread exits.
@@ -72,11 +65,36 @@ pub fn stop_renewing() {
     leasehold_ffi::stop_renewing();
 }
 
-extern "C" fn at_process_exit() {
-    // Use a new thread, because `shutdown` needs thread-locals and this thread's are destroyed.
-    #[allow(clippy::disallowed_methods, reason = "sys::thread cannot be joined")]
-    let thread = std::thread::Builder::new().spawn(|| leasehold_ffi::shutdown(TIMEOUT));
-    if let Ok(thread) = thread {
-        let _ = thread.join();
+#[cfg(unix)]
+#[allow(unsafe_code, reason = "the standard library has no exit hooks")]
+mod process {
+    use std::ffi::c_int;
+    use std::sync::Once;
+
+    // SAFETY: declared as in stdlib.h, and safe to call from any thread with any function.
+    unsafe extern "C" {
+        safe fn atexit(hook: extern "C" fn()) -> c_int;
+        /// Bun exits this way on Linux. macOS does not have the function.
+        #[cfg(target_os = "linux")]
+        safe fn at_quick_exit(hook: extern "C" fn()) -> c_int;
+    }
+
+    pub(super) fn register() {
+        static ONCE: Once = Once::new();
+        ONCE.call_once(|| {
+            // These calls fail only if memory is exhausted. The leases then expire after the exit.
+            atexit(at_exit);
+            #[cfg(target_os = "linux")]
+            at_quick_exit(at_exit);
+        });
+    }
+
+    extern "C" fn at_exit() {
+        // Use a new thread, because `shutdown` needs thread-locals and this thread's are destroyed.
+        #[allow(clippy::disallowed_methods, reason = "sys::thread cannot be joined")]
+        let thread = std::thread::Builder::new().spawn(|| leasehold_ffi::shutdown(super::TIMEOUT));
+        if let Ok(thread) = thread {
+            let _ = thread.join();
+        }
     }
 }

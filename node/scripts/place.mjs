@@ -20,7 +20,8 @@ if (folder === undefined) {
 process.report.excludeNetwork = true;
 const libc = process.report.getReport().header.glibcVersionRuntime === undefined ? "musl" : "gnu";
 const suffix = platform === "linux" ? `-${libc}` : "";
-const built = platform === "darwin" ? "libleasehold_node.dylib" : "libleasehold_node.so";
+const libraries = { darwin: "libleasehold_node.dylib", win32: "leasehold_node.dll" };
+const built = libraries[platform] ?? "libleasehold_node.so";
 
 const home = join(import.meta.dirname, "..");
 const binaries = join(home, "binaries");

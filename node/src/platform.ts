@@ -32,6 +32,7 @@ const PACKAGES: Record<string, () => string> = {
   "linux-arm64-gnu": () => require.resolve("leasehold-linux-arm64-gnu"),
   "darwin-x64": () => require.resolve("leasehold-darwin-x64"),
   "darwin-arm64": () => require.resolve("leasehold-darwin-arm64"),
+  "win32-x64": () => require.resolve("leasehold-win32-x64"),
 };
 
 /** Returns the path of the binary for `target`. One that was built from source takes precedence. */

@@ -240,6 +240,10 @@ impl CompletionQueue {
         self.0.descriptor().unwrap_or(-1)
     }
 
+    fn wait_until_ready(&self, py: Python<'_>, millis: Option<u64>) -> bool {
+        detach(py, || self.0.wait_until_ready(millis.map(Duration::from_millis)))
+    }
+
     #[getter]
     fn is_inherited(&self) -> bool {
         self.0.is_inherited()

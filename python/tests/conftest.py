@@ -18,7 +18,6 @@ from typing import Any
 
 import leasehold
 import pytest
-import uvloop
 
 #: Seconds after which a test is considered hung. Generous, because the machine may be slow.
 TIMEOUT = 60.0
@@ -131,7 +130,7 @@ def database(request: pytest.FixtureRequest) -> Database:
 
 #: Whether this is `make soak`, which repeats the whole suite on Redis. test_redis.py always runs.
 SOAK = bool(os.environ.get("LEASEHOLD_SOAK"))
-#: The server of `make test-packages`, which has no testkit.
+#: The server of `make test-packages` and `make test-platforms`, which have no testkit.
 REDIS_URL = os.environ.get("LEASEHOLD_TEST_REDIS")
 ON_REDIS = ["redis"] if SOAK or REDIS_URL else []
 
@@ -192,7 +191,12 @@ Runner = Callable[[Coroutine[Any, Any, None]], None]
 @pytest.fixture(params=["asyncio", "uvloop"])
 def run(request: pytest.FixtureRequest) -> Runner:
     """Runs a coroutine on each event loop implementation."""
-    return asyncio.run if request.param == "asyncio" else uvloop.run
+    if request.param == "asyncio":
+        return asyncio.run
+    # It does not exist for Windows.
+    import uvloop
+
+    return uvloop.run
 
 
 def first_holder(info: leasehold.LockInfo) -> leasehold.HolderInfo | None:

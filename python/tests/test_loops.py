@@ -7,7 +7,7 @@ import os
 import sys
 import threading
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from typing import Any
 
@@ -193,10 +193,10 @@ def test_completions_share_a_wakeup() -> None:
     drain = _asyncio.AsyncioDispatcher._drain
 
     class CountingDispatcher(_asyncio.AsyncioDispatcher):
-        def _drain(self) -> None:
+        def _drain(self, forwarded: Sequence[int] = ()) -> None:
             nonlocal wakeups
             wakeups += 1
-            drain(self)
+            drain(self, forwarded)
 
     async def main() -> None:
         loop = asyncio.get_running_loop()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
+import sys
 import threading
 import uuid
 from collections.abc import Callable, Coroutine
@@ -13,7 +14,15 @@ from typing import Any, TypeVar
 
 import leasehold
 import pytest
-from conftest import TARGET, TIMEOUT, Redis, first_holder, wait_for_waiters, wait_until_free
+from conftest import (
+    REDIS_URL,
+    TARGET,
+    TIMEOUT,
+    Redis,
+    first_holder,
+    wait_for_waiters,
+    wait_until_free,
+)
 from leasehold import _protocol
 from leasehold._acquirable import _Acquirable
 from leasehold.lease import _LeaseBase, _NamedLease
@@ -22,7 +31,11 @@ from recipe_steps import RECIPE_STEPS, describe_instances
 SCENARIO_DIR = Path(__file__).parents[2] / "testkit" / "scenarios"
 SCHEMA = json.loads((SCENARIO_DIR / "schema.json").read_text())["$defs"]["step"]["properties"]
 #: Each store, with the needs that it does not meet.
-STORES = {"memory": {"proxy", "processes"}, "sqlite": {"proxy"}, "redis": set()}
+STORES = {
+    "memory": {"proxy", "processes"},
+    "sqlite": {"proxy"},
+    "redis": {"proxy"} if REDIS_URL else set(),
+}
 SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
     (path.stem, scenario["name"], store, scenario["steps"])
     for path in sorted(SCENARIO_DIR.glob("*.json"))
@@ -31,6 +44,14 @@ SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
     for store, lacks in STORES.items()
     if lacks.isdisjoint(scenario.get("needs", []))
 ]
+
+HOLDER = """
+import sys, leasehold
+url, name, ttl = sys.argv[1:]
+with leasehold.connect(url).lock(name, ttl=int(ttl) / 1000):
+    print("granted", flush=True)
+    sys.stdin.read()
+"""
 
 Step = dict[str, Any]
 OPTIONS = ("renew", "priority", "deadlock_priority", "note", "max_queue", "on_unavailable")
@@ -359,13 +380,9 @@ class ScenarioRunner:
                 pytest.fail(f"unknown step: {other}")
 
     def process(self, step: Step) -> subprocess.Popen[str]:
-        """Starts a process (testkit/src/bin/holder.rs) that acquires the lock or waits for it."""
-        command = [
-            TARGET / "debug" / "holder",
-            self.url,
-            step["lock"],
-            str(step.get("ttl", 30_000)),
-        ]
+        """Starts a process that acquires the lock or waits for it."""
+        ttl = str(step.get("ttl", 30_000))
+        command = [sys.executable, "-c", HOLDER, self.url, step["lock"], ttl]
         child = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         if step.get("expect") == "held":
             assert child.stdout is not None
@@ -404,6 +421,8 @@ def test_scenario(
         url = f"memory://{uuid.uuid4()}"
     elif store == "sqlite":
         url = f"sqlite://{tmp_path}/locks.db"
+    elif REDIS_URL:
+        url = f"{REDIS_URL}?prefix={uuid.uuid4()}:"
     else:
         network = request.getfixturevalue("shared_redis")
         assert network is not None

@@ -1,7 +1,7 @@
 ##@ Steps of `make check`
 
 # The first list keeps cargo busy, and the second downloads and runs the other tools.
-CARGO_CHECKS := check-format check-lints check-docs check-features check-wasm32 check-apple
+CARGO_CHECKS := check-format check-lints check-docs check-features check-wasm32 check-windows check-apple check-mobile
 OTHER_CHECKS := check-scripts check-workflows check-tooling check-licenses check-python check-frameworks-python check-node
 .PHONY: checks preflight-check $(CARGO_CHECKS) $(OTHER_CHECKS) check-stubs
 checks: $(VENV)/ready
@@ -41,12 +41,22 @@ check-wasm32: preflight-check ## Run Clippy for WebAssembly
 	@$(SUITE) run wasm32 --needs '$(TOOLCHAIN) rust $(WASM_TARGET)' -- \
 	  cargo clippy --target $(WASM_TARGET) -p leasehold-wasm -- -D warnings
 
-# Nothing is linked, so `true` replaces the C tools, and pyo3 needs no Python for macOS.
-APPLE_TARGET := aarch64-apple-darwin
-APPLE_ENV := env -u PYO3_PYTHON PYO3_NO_PYTHON=1 SDKROOT=/ $(addsuffix _$(subst -,_,$(APPLE_TARGET))=true,CC CXX AR RANLIB)
-check-apple: preflight-check ## Type-check for macOS, to find uses of Linux's own APIs
-	@$(SUITE) run apple --needs '$(TOOLCHAIN) rust $(APPLE_TARGET)' -- \
-	  $(APPLE_ENV) cargo check --target $(APPLE_TARGET) $(addprefix -p leasehold-,cli python node uniffi)
+# $(call check_target,SUITE,TARGET,PACKAGES) runs Clippy for another platform. Nothing is linked, so `true`
+# replaces the C tools, and pyo3 needs no Python.
+check_target = $(SUITE) run $1 --needs '$(TOOLCHAIN) rust $2' -- \
+  env -u PYO3_PYTHON PYO3_NO_PYTHON=1 SDKROOT=$(CURDIR) LIBNODE_PATH=$(CURDIR)/packaging/build/libnode \
+  $(addsuffix _$(subst -,_,$2)=true,CC CXX AR RANLIB) \
+  cargo clippy --target $2 $(addprefix -p leasehold-,$3) -- -D warnings
+
+check-windows: preflight-check ## Type-check for Windows
+	@$(call check_target,windows,x86_64-pc-windows-gnu,cli python node uniffi)
+
+check-apple: preflight-check ## Type-check for macOS
+	@$(call check_target,apple,aarch64-apple-darwin,cli python node uniffi)
+
+check-mobile: preflight-check ## Type-check for Android and iOS
+	@$(call check_target,android,aarch64-linux-android,uniffi)
+	@$(call check_target,ios,aarch64-apple-ios,uniffi)
 
 WITH_VENV := PATH=$(VENV)/bin:$$PATH
 check-python: $(VENV)/for-check ## Check the types, lints and formatting of the Python code
@@ -60,7 +70,7 @@ check-python: $(VENV)/for-check ## Check the types, lints and formatting of the 
 	  mypy --strict docs/tests; \
 	  ruff check --config python/pyproject.toml scripts/{scenarios,public-api,version,tests} packaging/notices \
 	    docs/site docs/tests ops/tests; \
-	  cd python; mypy --strict .; ruff check .; ruff format --check .'
+	  cd python; mypy --strict .; mypy --strict --platform win32 python; ruff check .; ruff format --check .'
 
 # `make test` reuses this build.
 check-stubs: preflight $(VENV)/for-check ## Compare the Python package with its type annotations

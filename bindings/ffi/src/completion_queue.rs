@@ -9,7 +9,7 @@ use leasehold::internal::fork_generation;
 
 use crate::lock;
 #[cfg(feature = "native")]
-use crate::wake_fd::WakeFd;
+use crate::wakeup::Wakeup;
 
 /// A queue of ids that the language has chosen. Clones share the queue.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ struct Shared {
 
 enum Signal {
     #[cfg(feature = "native")]
-    Descriptor(WakeFd),
+    Wakeup(Wakeup),
     Callback(Box<dyn Fn() + Send + Sync>),
 }
 
@@ -56,7 +56,7 @@ impl CompletionQueue {
         drop(ids);
         match &self.0.signal {
             #[cfg(feature = "native")]
-            Signal::Descriptor(wake_fd) if was_empty => wake_fd.wake(),
+            Signal::Wakeup(wakeup) if was_empty => wakeup.set(),
             Signal::Callback(wake) if was_empty => wake(),
             _ => {}
         }
@@ -70,45 +70,48 @@ impl CompletionQueue {
         }
         // Cleared first, so that an id that is pushed afterwards signals again.
         #[cfg(feature = "native")]
-        self.wake_fd().into_iter().for_each(WakeFd::clear);
+        self.wakeup().into_iter().for_each(Wakeup::clear);
         std::mem::take(&mut *lock(&self.0.ids))
     }
 }
 
 #[cfg(feature = "native")]
 impl CompletionQueue {
-    /// Creates a queue with a [descriptor](Self::descriptor) that is readable while it has ids.
+    /// Creates a queue that a thread can wait for, or an event loop through its [descriptor](Self::descriptor).
     ///
     /// # Errors
     /// `INTERNAL` if no file descriptor is available.
     pub fn new() -> leasehold::Result<Self> {
-        let wake_fd = WakeFd::new().map_err(|cause| {
+        let wakeup = Wakeup::new().map_err(|cause| {
             let message = "cannot create a file descriptor for completions";
             leasehold::Error::new(leasehold::ErrorKind::Internal, message).with_source(cause)
         })?;
-        Ok(Self::with_signal(Signal::Descriptor(wake_fd)))
+        Ok(Self::with_signal(Signal::Wakeup(wakeup)))
     }
 
-    /// Returns the descriptor to poll, if there is one. The caller must not close it.
+    /// Returns a descriptor that is readable while there are ids, except on Windows. The caller must
+    /// not close it.
     #[must_use]
-    pub fn descriptor(&self) -> Option<std::os::fd::RawFd> {
-        use std::os::fd::AsRawFd;
-        self.wake_fd().map(|wake_fd| wake_fd.read_fd().as_raw_fd())
+    pub fn descriptor(&self) -> Option<i32> {
+        self.wakeup()?.descriptor()
     }
 
-    /// Blocks until the descriptor is readable, and takes all ids. There may be none.
+    /// Blocks until there are ids or `timeout` has passed, and returns whether there are any.
+    #[must_use]
+    pub fn wait_until_ready(&self, timeout: Option<std::time::Duration>) -> bool {
+        self.wakeup().is_some_and(|wakeup| wakeup.wait(timeout))
+    }
+
+    /// Blocks until there are ids, and takes them all. There may be none.
     #[must_use]
     pub fn wait(&self) -> Vec<u64> {
-        use rustix::event::{PollFd, PollFlags, poll};
-        if let Some(wake_fd) = self.wake_fd() {
-            let _ = poll(&mut [PollFd::from_borrowed_fd(wake_fd.read_fd(), PollFlags::IN)], None);
-        }
+        let _ = self.wait_until_ready(None);
         self.drain()
     }
 
-    fn wake_fd(&self) -> Option<&WakeFd> {
+    fn wakeup(&self) -> Option<&Wakeup> {
         match &self.0.signal {
-            Signal::Descriptor(wake_fd) => Some(wake_fd),
+            Signal::Wakeup(wakeup) => Some(wakeup),
             Signal::Callback(_) => None,
         }
     }

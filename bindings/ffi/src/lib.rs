@@ -30,7 +30,7 @@ mod payload;
 mod subscription;
 mod values;
 #[cfg(feature = "native")]
-mod wake_fd;
+mod wakeup;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

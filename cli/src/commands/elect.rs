@@ -10,9 +10,7 @@ use leasehold::{LockOptions, WaitTimeout};
 
 use super::run::kill_after;
 use crate::exit::{Exit, Failure};
-use crate::supervise::{
-    LockTarget, RETRY_DELAY, RunConfig, Signals, event_loop, exit_for_cancelled_wait, run,
-};
+use crate::supervise::{LockTarget, RETRY_DELAY, RunConfig, Signals, event_loop, run};
 use crate::{json, value_parsers};
 
 /// Campaigns in an election, and runs a program while it is the leader
@@ -79,7 +77,7 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
             let mut signals = Signals::listen()?;
             tokio::select! {
                 biased;
-                signal = signals.next_cancellation() => Ok(exit_for_cancelled_wait(signal)),
+                exit = signals.cancelled() => Ok(exit),
                 result = observe(&args.name, election.observe()) => result,
             }
         });

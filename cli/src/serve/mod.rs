@@ -141,7 +141,7 @@ pub(crate) async fn run(address: SocketAddr, app: App) -> Result<Exit, Failure> 
     output::write_stdout(format!("listening on http://{address}\n").as_bytes())?;
     let monitor = &app.monitor;
     tokio::select! {
-        _ = signals.next_cancellation() => Ok(Exit::Code(0)),
+        _ = signals.cancelled() => Ok(Exit::Code(0)),
         failure = app.unsupported() => Err(failure),
         never = monitor.watch_locks(|snapshot| app.publish_locks(snapshot)) => match never {},
         never = monitor.watch_jobs(|scans| publish("jobs", &app.jobs, scans)) => match never {},

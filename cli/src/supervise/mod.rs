@@ -1,14 +1,15 @@
 //! Supervises a program that runs under a lease.
 
-mod group;
-mod killer;
-mod process;
-mod signals;
-mod supervisor;
-mod terminal;
+mod program;
+mod target;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
 
-pub(crate) use killer::{KILLER_ARG, main as killer_main};
-pub(crate) use signals::Signals;
-pub(crate) use supervisor::{
-    LockTarget, RETRY_DELAY, RunConfig, event_loop, exit_for_cancelled_wait, run,
-};
+pub(crate) use self::os::*;
+pub(crate) use self::target::{LockTarget, RETRY_DELAY, RunConfig, event_loop, run};
+#[cfg(unix)]
+use self::unix as os;
+#[cfg(windows)]
+use self::windows as os;

@@ -12,7 +12,6 @@ use std::time::Duration;
 use leasehold::raw::Env;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event};
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::exit::{Exit, Failure};
 use crate::monitor::{Monitor, Snapshot};
@@ -24,9 +23,7 @@ const INPUT_INTERVAL: Duration = Duration::from_millis(25);
 /// Runs the interface until the user quits, and restores the terminal.
 pub(crate) async fn run(monitor: &Monitor) -> Result<Exit, Failure> {
     let failure = |cause| Failure::system("failed to use the terminal", cause);
-    // SIGHUP keeps its default action, because crossterm reads a closed terminal forever.
-    let mut terminate = signal(SignalKind::terminate()).map_err(failure)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(failure)?;
+    let terminated = crate::supervise::termination().map_err(failure)?;
     let stores = monitor.stores.values().cloned().collect::<Vec<_>>().join(", ");
     let view = RefCell::new(View::new(stores, Snapshot::new(monitor.pending())));
     let refresh = monitor.watch_locks(|snapshot| view.borrow_mut().update(snapshot));
@@ -34,8 +31,7 @@ pub(crate) async fn run(monitor: &Monitor) -> Result<Exit, Failure> {
     let result = tokio::select! {
         result = interact(&mut terminal, &view, &monitor.env) => result,
         never = refresh => match never {},
-        _ = terminate.recv() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
+        () = terminated => Ok(()),
     };
     ratatui::restore();
     result.map(|()| Exit::Code(0)).map_err(failure)

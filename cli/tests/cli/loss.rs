@@ -228,17 +228,29 @@ fn killer_survives_service_wide_signals() {
 
 /// Returns the pid of the killer process that `run` started.
 fn find_killer(run: Pid) -> Pid {
-    let parent = format!("\nPPid:\t{}\n", run.as_raw_pid());
+    let killer = killer_among_children(&run.as_raw_pid().to_string());
+    let killer = killer.expect("the supervisor should have a killer process");
+    Pid::from_raw(killer.trim().parse().unwrap()).unwrap()
+}
+
+/// A minimal Linux system has no pgrep.
+#[cfg(target_os = "linux")]
+fn killer_among_children(parent: &str) -> Option<String> {
+    let parent = format!("\nPPid:\t{parent}\n");
     let file_contains = |process: &Path, file: &str, expected: &str| {
         std::fs::read_to_string(process.join(file)).is_ok_and(|text| text.contains(expected))
     };
     let mut processes = std::fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().path());
-    let killer = processes
-        .find(|path| {
-            file_contains(path, "cmdline", "\0__killer\0") && file_contains(path, "status", &parent)
-        })
-        .expect("the supervisor should have a killer process");
-    Pid::from_raw(killer.file_name().unwrap().to_str().unwrap().parse().unwrap()).unwrap()
+    let killer = processes.find(|path| {
+        file_contains(path, "cmdline", "\0__killer\0") && file_contains(path, "status", &parent)
+    })?;
+    Some(killer.file_name()?.to_str()?.to_owned())
+}
+
+#[cfg(target_os = "macos")]
+fn killer_among_children(parent: &str) -> Option<String> {
+    let pgrep = std::process::Command::new("pgrep").args(["-P", parent, "-f", "__killer"]).output();
+    String::from_utf8(pgrep.ok()?.stdout).ok()
 }
 
 /// Sends `signals` to the killer, stops the supervisor, and checks that the program is killed.

@@ -334,7 +334,7 @@ fn tables_fit_the_terminal() {
     let saga = fixture.client().saga(&name, [leasehold::recipes::SagaStep::new("step")]);
     let _run = leasehold::block_on(saga.start("1", None)).unwrap();
     for command in ["ls", "jobs", "sagas"] {
-        let script = format!("stty cols 90; \"$LEASEHOLD\" {command} start");
+        let script = format!("stty rows 24 cols 90; \"$LEASEHOLD\" {command} start");
         let (output, _) = PtySession::start(&fixture, &script).finish();
         assert!(output.contains("start-") && output.contains("-end "), "{output}");
         assert!(output.lines().all(|line| line.chars().count() <= 90), "{output}");

@@ -36,7 +36,7 @@ pub fn default_url() -> Result<String> {
 /// # Errors
 /// [`StoreFailed`](ErrorKind::StoreFailed) if the user's home directory cannot be found.
 pub fn default_sqlite_url() -> Result<String> {
-    let home = crate::sys::home_dir::home().map_err(|cause| {
+    let home = crate::sys::home::directory().map_err(|cause| {
         let message = "cannot find the home directory for the default store; set LEASEHOLD_URL or \
                        pass a store URL";
         Error::new(ErrorKind::StoreFailed, message).with_source(cause)

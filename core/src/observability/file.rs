@@ -5,12 +5,12 @@
 //! because events are rare. A full disk can leave a partial line, which corrupts the next event; in
 //! that case the event is written again.
 
-use std::fs::{File, OpenOptions};
-use std::io::{Seek, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::{AuditEvent, AuditSink};
+use crate::sys::file::private_options;
 use crate::{Error, ErrorKind, Result};
 
 /// Appends each event to a file as one line of JSON, and syncs the file before returning.
@@ -39,7 +39,7 @@ impl AuditFile {
     }
 
     fn open_for_append(&self) -> Result<File> {
-        let file = OpenOptions::new().append(true).create(true).mode(0o600).open(&self.path);
+        let file = private_options().append(true).create(true).open(&self.path);
         file.map_err(|cause| self.io_error("open", cause))
     }
 
@@ -64,7 +64,10 @@ impl AuditFile {
         let end = file.stream_position().unwrap_or_default();
         let Some(before) = end.checked_sub(length as u64 + 1) else { return false };
         let mut last = [b'\n'];
-        let read = File::open(&self.path).and_then(|it| it.read_at(&mut last, before));
+        let read = File::open(&self.path).and_then(|mut file| {
+            file.seek(SeekFrom::Start(before))?;
+            file.read(&mut last)
+        });
         read.is_ok() && last != [b'\n']
     }
 

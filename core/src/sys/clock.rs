@@ -6,7 +6,7 @@
 use std::ops::{Add, Sub};
 use std::time::{Duration, SystemTime};
 
-/// A point on the boot clock (CLOCK_BOOTTIME, `mach_continuous_time`), in nanoseconds.
+/// A point on the boot clock (CLOCK_BOOTTIME, `mach_continuous_time`, Windows' interrupt time), in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct BootTime(u64);
 

@@ -1,4 +1,4 @@
-//! No-op replacements for the items of `fork.rs`, for hosts that cannot fork.
+//! No-op replacements for the items of `unix/fork.rs`, for hosts that cannot fork.
 
 use std::ops::Deref;
 
@@ -6,6 +6,27 @@ use std::ops::Deref;
 #[must_use]
 pub fn generation() -> u64 {
     0
+}
+
+#[cfg(feature = "sqlite")]
+pub(crate) fn before_fork(_quiesce: fn()) {}
+
+#[cfg(feature = "sqlite")]
+pub(crate) struct ForkBlocker;
+
+#[cfg(feature = "sqlite")]
+pub(crate) fn block_fork() -> ForkBlocker {
+    ForkBlocker
+}
+
+#[cfg(feature = "net")]
+pub(crate) struct CloseOnForkGuard;
+
+#[cfg(feature = "net")]
+impl CloseOnForkGuard {
+    pub(crate) fn new<S>(_socket: &S) -> Self {
+        Self
+    }
 }
 
 /// A transparent wrapper around a value.

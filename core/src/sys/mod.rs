@@ -1,34 +1,49 @@
-//! Operating system services: time, randomness, spawning and fork handling.
+//! Operating system services: time, randomness, spawning, files, sockets and fork handling.
 //!
 //! The rest of the crate uses them through [`Env`], so that a simulator, a test or a WebAssembly
-//! host can supply its own. All unsafe code of the crate is in this directory.
+//! host can supply its own. `unix` and `windows` have the same modules and functions, and all of the
+//! crate's unsafe code.
 
 mod attempt_id;
 mod clock;
 mod env;
-mod once;
-mod traits;
-pub(crate) mod wall_time;
-
-#[cfg(not(feature = "native"))]
+#[cfg(not(all(feature = "native", unix)))]
 #[path = "fork_stub.rs"]
 pub(crate) mod fork;
 #[cfg(feature = "native")]
+mod native;
+mod once;
+mod traits;
+#[cfg(all(feature = "native", unix))]
 mod unix;
+pub(crate) mod wall_time;
+#[cfg(all(feature = "native", windows))]
+mod windows;
+
+#[cfg(all(
+    feature = "native",
+    not(any(target_os = "linux", target_os = "android", target_vendor = "apple", windows))
+))]
+compile_error!(
+    "leasehold does not know which of this system's clocks counts suspend: port it in src/sys, or turn \
+     off the feature `native` and supply an Env"
+);
 
 pub use attempt_id::AttemptId;
 pub use clock::{BootTime, Timestamp};
 pub use env::Env;
+#[cfg(feature = "native")]
+pub(crate) use native::OsRandom;
+#[cfg(feature = "sqlite")]
+pub(crate) use native::boot_id;
+#[cfg(feature = "native")]
+pub use native::{BootClock, host_name, thread};
 pub use once::ForkSafeOnce;
 pub use traits::{Clock, Executor, Rng};
-#[cfg(feature = "native")]
-pub(crate) use unix::fork;
-#[cfg(feature = "native")]
-pub use unix::native::{BootClock, thread};
-#[cfg(feature = "native")]
-pub(crate) use unix::native::{OsRandom, host_name};
-#[cfg(feature = "sqlite")]
-pub(crate) use unix::{home_dir, native::boot_id};
+#[cfg(all(feature = "native", unix))]
+pub(crate) use unix::*;
+#[cfg(all(feature = "native", windows))]
+pub(crate) use windows::*;
 
 /// A future in a box, as the methods of this crate's traits return it.
 ///

@@ -1,8 +1,12 @@
-"""Waiting in asyncio tasks. Each event loop reads one completion queue through ``add_reader``."""
+"""Waiting in asyncio tasks. Each event loop reads one completion queue through ``add_reader``.
+
+The default loop on Windows lacks that method, so there a thread passes the ids on to the loop.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import functools
 import itertools
 import sys
 import threading
@@ -13,8 +17,12 @@ from typing import Any
 
 from leasehold import _lifecycle
 from leasehold._callbacks import Dispatcher, thread_dispatcher
-from leasehold._greenlets import YIELD_INTERVAL
-from leasehold._native import LeaseHandle, Operation
+from leasehold._greenlets import YIELD_INTERVAL, start_native_thread
+from leasehold._native import CompletionQueue, LeaseHandle, Operation
+
+#: An id that no waiter or listener has.
+_WAKE_FORWARDER = 2**62
+_KEEP_ALIVE_SECONDS = 86400
 
 
 class _Waiter(asyncio.Future[None]):
@@ -66,19 +74,30 @@ class AsyncioDispatcher(Dispatcher):
         #: Whether nest_asyncio is loaded, with which a task can run the loop itself.
         self.may_nest = False
         self._batch: Sequence[int] = ()
-        loop.add_reader(self.queue.fileno(), self._drain)
+        if sys.platform == "win32":
+            self._keep_alive(loop)
+            forward = functools.partial(_forward, self.queue, weakref.ref(self))
+            start_native_thread(forward, "leasehold-asyncio")
+        else:
+            loop.add_reader(self.queue.fileno(), self._drain)
+
+    def _keep_alive(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Takes the place of the reader. A loop drops its timers when it is closed."""
+        loop.call_later(_KEEP_ALIVE_SECONDS, self._keep_alive, loop, context=Context())
 
     def allow_nesting(self) -> None:
         """Prepares for nest_asyncio, which the task that `_drain` runs may have imported."""
         self.may_nest = True
-        # A nested loop cannot enter the context of the reader that is running, so replace that.
-        asyncio.get_running_loop().add_reader(self.queue.fileno(), self._drain)
+        if sys.platform != "win32":
+            # A nested loop cannot enter the context of the reader that is running, so replace that.
+            asyncio.get_running_loop().add_reader(self.queue.fileno(), self._drain)
         for key in self._batch:
             self.queue.push(key)
 
     def __del__(self) -> None:
         if sys.is_finalizing() or not hasattr(self, "waiters") or self.queue.is_inherited:
             return
+        self.queue.push(_WAKE_FORWARDER)
         # The loop's tasks will never resume, so a lock granted to one would be held forever.
         for waiter in list(self.waiters.values()):
             waiter.operation.cancel()
@@ -87,8 +106,8 @@ class AsyncioDispatcher(Dispatcher):
             if listener is not None and not isinstance(listener, CancelScope):
                 listener.register(thread_dispatcher())
 
-    def _drain(self) -> None:
-        keys = self._batch = self.queue.drain()
+    def _drain(self, forwarded: Sequence[int] = ()) -> None:
+        keys = self._batch = forwarded or self.queue.drain()
         try:
             loop = asyncio.get_running_loop()
             is_reentrant = "nest_asyncio" in sys.modules
@@ -108,6 +127,21 @@ class AsyncioDispatcher(Dispatcher):
     def _fire(self, key: int) -> None:
         if (listener := self.remove(key)) is not None:
             listener.fire()
+
+
+def _forward(queue: CompletionQueue, reference: weakref.ref[AsyncioDispatcher]) -> None:
+    """Passes the queue's ids to the dispatcher's loop, until that is closed."""
+    while True:
+        queue.wait_until_ready(None)
+        keys = queue.drain()
+        if (dispatcher := reference()) is None or (loop := dispatcher.loop()) is None:
+            return
+        try:
+            loop.call_soon_threadsafe(dispatcher._drain, keys)
+        except RuntimeError:
+            return
+        # This may finalize the dispatcher, which wakes this thread once more.
+        del dispatcher, loop
 
 
 class CancelScope:

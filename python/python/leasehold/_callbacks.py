@@ -14,8 +14,6 @@ import contextlib
 import contextvars
 import functools
 import itertools
-import os
-import select
 import threading
 import weakref
 from collections import deque
@@ -77,8 +75,6 @@ class ThreadDispatcher(Dispatcher):
         # Lists serve as counters, because append and pop are atomic.
         self._idle: list[None] = []
         self._threads: list[None] = []
-        self._poller = original(select, "poll")()
-        self._poller.register(self.queue.fileno(), select.POLLIN)
         self._start_thread()
 
     def _start_thread(self) -> None:
@@ -108,7 +104,7 @@ class ThreadDispatcher(Dispatcher):
     def _next_listener(self) -> Listener:
         while True:
             while not self._pending:
-                self._poller.poll()
+                self.queue.wait_until_ready(None)
                 self._pending.extend(self.queue.drain())
             if (listener := self.remove(self._pending.popleft())) is not None:
                 return listener
@@ -187,4 +183,4 @@ def _after_fork() -> None:
     _mutex = _thread.RLock()
 
 
-os.register_at_fork(after_in_child=_after_fork)
+_lifecycle.after_fork(_after_fork)

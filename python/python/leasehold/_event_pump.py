@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import _thread
-import os
 import sys
 import weakref
 from collections.abc import Callable
@@ -96,4 +95,4 @@ def _after_fork() -> None:
 
 
 _lifecycle.exit_hooks.append(_flush_all)
-os.register_at_fork(after_in_child=_after_fork)
+_lifecycle.after_fork(_after_fork)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import _thread
 import itertools
+import math
 import os
 import select
 import sys
@@ -21,6 +22,9 @@ from leasehold._native import CompletionQueue, Operation
 
 #: One in this many operations that finish immediately yields to other greenlets or tasks.
 YIELD_INTERVAL = 16
+
+#: On Windows a queue has no descriptor, so a greenlet looks at it this often, in seconds.
+_POLL_INTERVAL = 0.005
 
 _immediate_results = itertools.count(1)
 
@@ -49,6 +53,8 @@ def wait(operation: Operation) -> None:
 
 def wait_readable(queue: CompletionQueue, timeout: float | None) -> bool:
     """Blocks this greenlet or thread until ``queue`` has an id, and returns whether it has."""
+    if sys.platform == "win32":
+        return _wait_without_descriptor(queue, timeout)
     if not is_eventlet():
         poller = select.poll()
         poller.register(queue.fileno(), select.POLLIN)
@@ -59,6 +65,18 @@ def wait_readable(queue: CompletionQueue, timeout: float | None) -> bool:
         return bool(select.select([descriptor], [], [], timeout)[0])
     finally:
         os.close(descriptor)
+
+
+def _wait_without_descriptor(queue: CompletionQueue, timeout: float | None) -> bool:
+    if not is_patched():
+        return queue.wait_until_ready(None if timeout is None else math.ceil(timeout * 1000))
+    remaining = math.inf if timeout is None else timeout
+    while not queue.wait_until_ready(0):
+        if remaining <= 0:
+            return False
+        time.sleep(_POLL_INTERVAL)
+        remaining -= _POLL_INTERVAL
+    return True
 
 
 def original(module: ModuleType, name: str) -> Any:

@@ -102,6 +102,12 @@ def _release_after_threads() -> None:
     _release_all()
 
 
+def after_fork(hook: Callable[[], None]) -> None:
+    """Makes a forked child call ``hook``."""
+    if sys.platform != "win32":
+        os.register_at_fork(after_in_child=hook)
+
+
 def _after_fork() -> None:
     global _main_ident, child_is_exiting, unprepared
     _main_ident = None
@@ -110,4 +116,4 @@ def _after_fork() -> None:
 
 
 atexit.register(_run_exit_hooks)
-os.register_at_fork(after_in_child=_after_fork)
+after_fork(_after_fork)

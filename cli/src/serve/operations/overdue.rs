@@ -125,7 +125,7 @@ impl Overdue {
     fn denied(&self, app: &App, action: AuditAction) -> AuditEvent {
         let now = app.monitor.env.timestamp().wall();
         let mut actor = ClientInfo::default();
-        actor.host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        actor.host = leasehold::internal::host_name();
         actor.pid = std::process::id();
         actor.language = "cli".to_owned();
         actor.since = Some(now);

@@ -19,7 +19,7 @@ use super::error::{convert, convert_login, root_cause};
 use crate::runtime::timeout_at;
 use crate::store::TlsOptions;
 use crate::store::availability::record_if_reply;
-use crate::store::net::tls::handshake_advice;
+use crate::store::net::tls::{handshake_advice, system_certificates};
 use crate::store::session::{Task, spawn_shared};
 use crate::sys::{Env, lock};
 use crate::{Error, ErrorKind, Result};
@@ -285,7 +285,11 @@ fn target(url: &EtcdUrl, endpoint: &str) -> Result<Endpoint> {
     };
     let mut config = match ca {
         Some(ca) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(ca)?)),
-        None => ClientTlsConfig::new().with_native_roots(),
+        None => {
+            let mut roots = rustls::RootCertStore::empty();
+            roots.add_parsable_certificates(system_certificates()?.iter().cloned());
+            ClientTlsConfig::new().trust_anchors(roots.roots)
+        }
     };
     if let Some((cert, key)) = identity {
         config = config.identity(Identity::from_pem(read(cert)?, read(key)?));

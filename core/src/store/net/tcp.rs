@@ -4,18 +4,18 @@
 //! close its copy of each. Otherwise the server would still count a dead parent as a subscriber.
 
 use std::io;
-use std::net::SocketAddr;
-use std::os::fd::AsFd;
+use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use rustix::net::sockopt;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::sys::fork::CloseOnForkGuard;
+use crate::sys::socket::{self, AsSocket, UnixStream};
 
 /// How long to try one of several addresses before the next.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -23,8 +23,7 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the kernel may retransmit after a close. An acquire must not outlive its tombstone.
-#[cfg(target_os = "linux")]
-const RETRANSMIT_AFTER_CLOSE_MS: u32 = 5000;
+const RETRANSMIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 /// Connects to `host`. `preferred` is the index of the address to try first. It advances when an
 /// address fails, so that all connections that share it lead to the same server.
@@ -34,9 +33,9 @@ pub(crate) async fn connect(host: &str, port: u16, preferred: &AtomicUsize) -> i
 }
 
 /// Connects to the Unix socket at `path`.
-pub(crate) async fn connect_unix(path: &str) -> io::Result<Socket<tokio::net::UnixStream>> {
-    let stream = tokio::net::UnixStream::connect(path).await?;
-    Ok(Socket { _close_on_fork: CloseOnForkGuard::new(stream.as_fd()), stream })
+pub(crate) async fn connect_unix(path: &str) -> io::Result<Socket<UnixStream>> {
+    let stream = socket::connect_unix(path).await?;
+    Ok(Socket { _close_on_fork: CloseOnForkGuard::new(&stream), stream })
 }
 
 /// Tries each address, starting with the preferred one.
@@ -78,7 +77,7 @@ impl Drop for AddressGuard<'_> {
 }
 
 /// A socket that a forked child closes. It offers no vectored writes, which could raise SIGPIPE.
-pub(crate) struct Socket<S: AsFd = TcpStream> {
+pub(crate) struct Socket<S: AsSocket = TcpStream> {
     // Dropped first, before the descriptor's number can be reused.
     _close_on_fork: CloseOnForkGuard,
     stream: S,
@@ -87,23 +86,23 @@ pub(crate) struct Socket<S: AsFd = TcpStream> {
 impl Socket {
     fn new(stream: TcpStream) -> io::Result<Self> {
         stream.set_nodelay(true)?;
-        sockopt::set_socket_keepalive(&stream, true)?;
-        sockopt::set_tcp_keepidle(&stream, KEEPALIVE_IDLE)?;
-        sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
-        Ok(Self { _close_on_fork: CloseOnForkGuard::new(stream.as_fd()), stream })
+        let keepalive =
+            TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);
+        SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
+        Ok(Self { _close_on_fork: CloseOnForkGuard::new(&stream), stream })
     }
 }
 
-impl<S: AsFd> Drop for Socket<S> {
+impl<S: AsSocket> Drop for Socket<S> {
     fn drop(&mut self) {
-        #[cfg(target_os = "linux")]
-        let _ = sockopt::set_tcp_user_timeout(&self.stream, RETRANSMIT_AFTER_CLOSE_MS);
+        let socket = SockRef::from(&self.stream);
+        socket::limit_retransmission(&socket, RETRANSMIT_AFTER_CLOSE);
         // A child that was forked just now may not have closed its copy yet.
-        let _ = rustix::net::shutdown(&self.stream, rustix::net::Shutdown::Both);
+        let _ = socket.shutdown(Shutdown::Both);
     }
 }
 
-impl<S: AsFd + AsyncRead + Unpin> AsyncRead for Socket<S> {
+impl<S: AsSocket + AsyncRead + Unpin> AsyncRead for Socket<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -113,7 +112,7 @@ impl<S: AsFd + AsyncRead + Unpin> AsyncRead for Socket<S> {
     }
 }
 
-impl<S: AsFd + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
+impl<S: AsSocket + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -131,11 +130,12 @@ impl<S: AsFd + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::net::TcpListener;
+    use std::os::fd::AsFd;
 
-    use rustix::net::{AddressFamily, SocketType};
+    use rustix::net::{AddressFamily, SocketType, sockopt};
 
     use super::*;
 
@@ -167,6 +167,6 @@ mod tests {
         assert!(sockopt::socket_keepalive(&copy).unwrap());
         assert_eq!(sockopt::tcp_keepidle(&copy).unwrap(), KEEPALIVE_IDLE);
         #[cfg(target_os = "linux")]
-        assert_eq!(sockopt::tcp_user_timeout(&copy).unwrap(), RETRANSMIT_AFTER_CLOSE_MS);
+        assert_eq!(sockopt::tcp_user_timeout(&copy).unwrap(), 5000);
     }
 }

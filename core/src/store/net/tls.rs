@@ -104,7 +104,7 @@ type Certificates = Vec<CertificateDer<'static>>;
 /// Returns the operating system's CA certificates.
 pub(crate) fn system_certificates() -> Result<Arc<Certificates>> {
     static SYSTEM: ForkSafeOnce<Certificates> = ForkSafeOnce::new();
-    SYSTEM.get_or_try_init(|| match rustls_native_certs::load_native_certs().certs {
+    SYSTEM.get_or_try_init(|| match crate::sys::certificates::load() {
         certificates if certificates.is_empty() => Err(Error::invalid_input(
             "found no CA certificates for TLS on this system: specify a file in the store URL",
         )),

@@ -1,7 +1,5 @@
 //! libpq's password file (PostgreSQL manual, "The Password File").
 
-use std::os::unix::fs::PermissionsExt;
-
 use super::SqlUrl;
 use crate::{Error, ErrorKind, Result};
 
@@ -19,7 +17,7 @@ pub(super) fn password(url: &SqlUrl, host: usize) -> Result<String> {
     let path = url.passfile.as_ref().ok_or_else(|| missing("PGPASSFILE is not set"))?;
     let unreadable = |cause| missing(&format!("{path:?} cannot be read")).with_source(cause);
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
-    if !metadata.is_file() || metadata.permissions().mode() & 0o077 != 0 {
+    if !metadata.is_file() || !crate::sys::file::is_private(&metadata) {
         return Err(missing(&format!("{path:?} is ignored unless it is a file with mode 0600")));
     }
     let content = std::fs::read(path).map_err(unreadable)?;

@@ -6,7 +6,6 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use tokio::net::UnixStream;
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
@@ -20,6 +19,7 @@ use super::{SqlUrl, passfile};
 use crate::runtime::{run_unless, spawn_here};
 use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
 use crate::sys::BoxFuture;
+use crate::sys::socket::UnixStream;
 use crate::{Error, ErrorKind, Result};
 
 /// If the wait for a synchronous standby is cancelled, `COMMIT` succeeds with only a warning from this

@@ -5,7 +5,6 @@
 //! long, and a fork waits only for the last two.
 
 use std::fs;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, TryLockError, Weak};
@@ -13,12 +12,9 @@ use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
-use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use super::boot_id::BootLock;
-use super::file::{
-    FileId, WriterLock, db_error, file_id, file_id_at, prepare_path, resolve_symlink, with_suffix,
-};
+use super::file::{db_error, open_side_file, prepare_path, resolve_symlink, with_suffix};
 use super::schema::{
     STALE_ROW_RETENTION_NS, check_application, configure, init_schema, is_full, sweep,
     to_store_error,
@@ -26,8 +22,9 @@ use super::schema::{
 use super::table::{SqlError, SqliteTransaction};
 use super::wal_index::WalIndex;
 use crate::options::REQUEST_TIMEOUT;
-use crate::sys::Timestamp;
-use crate::sys::{BootTime, Clock, boot_id, fork};
+use crate::sys::file::{self, FileId};
+use crate::sys::lock_file::LockFile;
+use crate::sys::{BootTime, Clock, Timestamp, boot_id, fork};
 use crate::{Error, Result};
 
 /// How many times to try the `flock` before blocking or deferring to the worker thread. A
@@ -38,7 +35,8 @@ const LOCK_SPIN_ATTEMPTS: u32 = 8;
 pub(super) struct Db {
     path: PathBuf,
     clock: Arc<dyn Clock>,
-    writer_lock: Mutex<Option<WriterLock>>,
+    /// The side file whose exclusive lock is held during each transaction.
+    writer_lock: Mutex<Option<LockFile>>,
     open: ConnectionSlot,
     boot: Mutex<Option<BootLock>>,
     /// Whether the file was ever opened.
@@ -139,6 +137,10 @@ impl Db {
         self.closed.store(true, Ordering::Release);
         *slot = None;
         *lock(&self.boot) = None;
+        // Windows cannot delete an open file. A request that waits for this one keeps it open.
+        if let Ok(mut file) = self.writer_lock.try_lock() {
+            *file = None;
+        }
     }
 
     /// Locks the connection, or fails if it is closed. [`close`](Self::close) waits for the guard.
@@ -183,9 +185,9 @@ impl Db {
     /// held elsewhere and `wait` does not allow blocking.
     fn lock_writer<'a>(
         &self,
-        writer_lock: &'a mut Option<WriterLock>,
+        writer_lock: &'a mut Option<LockFile>,
         wait: Blocking<'_>,
-    ) -> Result<Option<&'a WriterLock>> {
+    ) -> Result<Option<&'a LockFile>> {
         loop {
             let file_lock = match &mut *writer_lock {
                 Some(file_lock) => file_lock,
@@ -193,10 +195,14 @@ impl Db {
                     let _fork_blocker = fork::block_fork();
                     let _open = self.lock_unless_closed()?;
                     prepare_path(&self.path)?;
-                    none.insert(WriterLock::open(&self.path)?)
+                    none.insert(open_side_file(&self.path, "-flock")?)
                 }
             };
-            if !spin_then_lock(file_lock, wait.is_allowed())? {
+            let is_locked = spin_then_lock(file_lock, wait.is_allowed()).map_err(|cause| {
+                db_error(&self.path, "cannot be used: locking its side file failed")
+                    .with_source(cause)
+            })?;
+            if !is_locked {
                 return Ok(None);
             }
             if !file_lock.is_deleted() {
@@ -252,7 +258,7 @@ impl Db {
         busy_timeout: Duration,
     ) -> Result<&'a mut OpenDb, SqlError> {
         if let Some(open) = slot.as_ref() {
-            let warning = if file_id_at(&self.path) != Some(open.file_id) {
+            let warning = if file::id(&self.path).ok() != Some(open.file_id) {
                 Some("the database was replaced; reopening")
             } else if open.index.is_deleted() {
                 Some("the database's WAL index (-shm file) was deleted; reopening")
@@ -278,30 +284,30 @@ impl Db {
 
     fn connect(&self, busy_timeout: Duration) -> Result<OpenDb, SqlError> {
         prepare_path(&self.path)?;
-        let file = create_if_missing(&resolve_symlink(&self.path)).map_err(|cause| {
-            let read_only = cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem
-                || fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly());
-            let problem = if read_only { "is read-only" } else { "cannot be opened" };
-            db_error(&self.path, problem).with_source(cause)
-        })?;
+        let (file_id, is_empty) =
+            create_if_missing(&resolve_symlink(&self.path)).map_err(|cause| {
+                let read_only = cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem
+                    || fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly());
+                let problem = if read_only { "is read-only" } else { "cannot be opened" };
+                db_error(&self.path, problem).with_source(cause)
+            })?;
         let boot = boot_id().map_err(|cause| {
             Error::new(crate::ErrorKind::StoreFailed, "cannot read the system's boot id")
                 .with_source(cause)
         })?;
-        if file.len() == 0 {
+        if is_empty {
             // An index next to an empty database is left over from a deleted one, and may still be
             // open elsewhere. SQLite would follow it into the wrong WAL. A database whose WAL is in
             // use is never empty.
             let _ = fs::remove_file(with_suffix(&resolve_symlink(&self.path), "-shm"));
         }
-        let file_id = file_id(&file);
         if WalIndex::find(file_id).is_some_and(|index| index.is_deleted()) {
             // Other clients in this process have the deleted index open, and SQLite would share it
             // with the new connection.
             close_matching(|open| open.file_id == file_id);
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let connection = Connection::open_with_flags(&self.path, flags)?;
+        let connection = Connection::open_with_flags(resolve_symlink(&self.path), flags)?;
         connection.busy_timeout(busy_timeout)?;
         configure(&connection)?;
         // Check this first, because changing the journal mode modifies the file.
@@ -320,20 +326,20 @@ impl Db {
     }
 }
 
-/// Creates the database file with mode 0600, which SQLite copies to its WAL files.
+/// Creates the database file with mode 0600, which SQLite copies to its WAL files. Returns its id, and
+/// whether it is empty.
 ///
 /// An existing file must not be opened here. Closing any descriptor of a file drops all of this
 /// process's POSIX locks on it, including those of other SQLite connections. Another process could
 /// then delete a WAL that is still in use (sqlite.org/howtocorrupt.html, section 2.2).
-fn create_if_missing(path: &Path) -> std::io::Result<fs::Metadata> {
-    let new = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-    match new {
+fn create_if_missing(path: &Path) -> std::io::Result<(FileId, bool)> {
+    match file::private_options().write(true).create_new(true).open(path) {
         Err(cause) if cause.kind() == std::io::ErrorKind::AlreadyExists => {
-            accessat(CWD, path, Access::READ_OK | Access::WRITE_OK, AtFlags::EACCESS)?;
-            fs::metadata(path)
+            file::check_writable(path)?
         }
-        new => new?.metadata(),
+        created => drop(created?),
     }
+    Ok((file::id(path)?, fs::metadata(path)?.len() == 0))
 }
 
 impl Drop for Db {
@@ -369,14 +375,14 @@ fn in_transaction<T>(
     result
 }
 
-fn spin_then_lock(file_lock: &WriterLock, wait: bool) -> Result<bool> {
+fn spin_then_lock(file_lock: &LockFile, wait: bool) -> std::io::Result<bool> {
     for _ in 0..LOCK_SPIN_ATTEMPTS {
-        if file_lock.lock(false)? {
+        if file_lock.try_lock()? {
             return Ok(true);
         }
         std::thread::yield_now();
     }
-    if wait { file_lock.lock(true) } else { Ok(false) }
+    if wait { file_lock.lock().map(|()| true) } else { Ok(false) }
 }
 
 /// Closes every connection of the process before a fork. No transaction is running, because each

@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use rustix::fs::{Access, AtFlags, CWD, accessat};
-
 use super::file::{reject_network_fs, resolve_symlink};
 use crate::Result;
 use crate::store::{Finding, Severity};
@@ -13,19 +11,18 @@ pub(super) fn check_missing_file(path: &Path) -> Result<Finding> {
     let resolved = resolve_symlink(path);
     let dir = resolved.ancestors().find(|dir| dir.is_dir()).unwrap_or_else(|| Path::new("."));
     reject_network_fs(path, dir)?;
-    let (severity, consequence, fix) =
-        match accessat(CWD, dir, Access::WRITE_OK | Access::EXEC_OK, AtFlags::EACCESS) {
-            Ok(()) => (
-                Severity::Info,
-                "; it will be created on first use".to_owned(),
-                "if other processes already use locks, check that they have the same path",
-            ),
-            Err(_) => (
-                Severity::Error,
-                format!(", and the user may not write to {}", dir.display()),
-                "make the directory writable, or choose another path",
-            ),
-        };
+    let (severity, consequence, fix) = match crate::sys::file::check_writable(dir) {
+        Ok(()) => (
+            Severity::Info,
+            "; it will be created on first use".to_owned(),
+            "if other processes already use locks, check that they have the same path",
+        ),
+        Err(_) => (
+            Severity::Error,
+            format!(", and the user may not write to {}", dir.display()),
+            "make the directory writable, or choose another path",
+        ),
+    };
     let message = format!("the database {} does not exist{consequence}", path.display());
     Ok(Finding::new(severity, "MISSING_SCHEMA", message, fix))
 }

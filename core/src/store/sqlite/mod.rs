@@ -2,7 +2,7 @@
 //!
 //! Every request is one short transaction under a `flock`, so writers queue in the kernel instead
 //! of polling in SQLite's busy handler. Expiry is measured on the boot clock, and a reboot ends all
-//! leases. After the commit, a waiter's process is notified of a hand-off by a Unix datagram.
+//! leases. After the commit, a waiter's process is notified of a hand-off by a datagram.
 
 mod boot_id;
 mod db;

@@ -28,6 +28,8 @@ impl SqliteUrl {
         let rest = text.strip_prefix("sqlite:").unwrap_or(text);
         let path = match rest.strip_prefix("//") {
             Some(absolute) if absolute.is_empty() || absolute.starts_with('/') => absolute,
+            // `sqlite://` and a path such as C:\locks.db.
+            Some(path) if Path::new(path).is_absolute() => path,
             Some(_) => {
                 return Err(invalid(
                     "a sqlite URL cannot have a host: write sqlite:///absolute/path or sqlite:relative/path",
@@ -49,7 +51,10 @@ impl SqliteUrl {
         if path.contains('\0') {
             return Err(invalid("the database path contains a NUL character"));
         }
-        Self::from_path(Path::new(&*path))
+        // On Windows, an absolute path follows the third slash, as in a file URL.
+        let after_slash =
+            path.strip_prefix('/').filter(|rest| cfg!(windows) && Path::new(rest).is_absolute());
+        Self::from_path(Path::new(after_slash.unwrap_or(&path)))
     }
 
     /// Returns the URL of the database at `path`, which must be UTF-8.
@@ -73,7 +78,8 @@ impl ParsedUrl for SqliteUrl {
 
 impl fmt::Display for SqliteUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "sqlite://{}", utf8_percent_encode(&self.path, PATH_ESCAPES))
+        let slash = if self.path.starts_with('/') { "" } else { "/" };
+        write!(f, "sqlite://{slash}{}", utf8_percent_encode(&self.path, PATH_ESCAPES))
     }
 }
 

@@ -7,8 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::file::{FileId, db_error, file_id_at, resolve_symlink, with_suffix};
+use super::file::{db_error, resolve_symlink, with_suffix};
 use crate::Result;
+use crate::sys::file::{self, FileId};
 
 /// The index that this process has open for a database.
 pub(super) struct WalIndex {
@@ -33,7 +34,7 @@ impl WalIndex {
     pub(super) fn of(path: &Path, database: FileId) -> Arc<Self> {
         Self::find(database).unwrap_or_else(|| {
             let path = with_suffix(&resolve_symlink(path), "-shm");
-            let index = Arc::new(Self { database, file_id: file_id_at(&path), path });
+            let index = Arc::new(Self { database, file_id: file::id(&path).ok(), path });
             open_indexes().push(Arc::downgrade(&index));
             index
         })
@@ -48,7 +49,7 @@ impl WalIndex {
 
     /// Returns whether the file was deleted or replaced, so that other processes use another one.
     pub(super) fn is_deleted(&self) -> bool {
-        self.file_id.is_none() || file_id_at(&self.path) != self.file_id
+        self.file_id.is_none() || file::id(&self.path).ok() != self.file_id
     }
 
     /// Fails if the index of the database at `path` was deleted.

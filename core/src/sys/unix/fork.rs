@@ -18,7 +18,7 @@
 
 use std::mem::ManuallyDrop;
 use std::ops::Deref;
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::ptr;
 use std::sync::atomic::{AtomicI32, AtomicPtr, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Once, OnceLock};
@@ -169,8 +169,8 @@ pub(crate) struct CloseOnForkGuard {
 impl CloseOnForkGuard {
     /// Registers `fd` to be closed in forked children.
     #[must_use]
-    pub(crate) fn new(fd: BorrowedFd<'_>) -> Self {
-        let fd = fd.as_raw_fd();
+    pub(crate) fn new(fd: &impl AsFd) -> Self {
+        let fd = fd.as_fd().as_raw_fd();
         Self { fd, slot: claim_slot(fd) }
     }
 }

@@ -40,6 +40,10 @@ pub(super) fn harmless_values(key: &str) -> Option<&'static [&'static str]> {
     UNSUPPORTED.iter().find(|(variable, _)| is_named(variable)).map(|(_, values)| *values)
 }
 
+/// libpq's password file, and the directory of its TLS files. On Windows they are under `%APPDATA%`.
+const PASSFILE: &str = if cfg!(windows) { "postgresql/pgpass.conf" } else { ".pgpass" };
+const TLS_DIRECTORY: &str = if cfg!(windows) { "postgresql" } else { ".postgresql" };
+
 /// The variables and the home directory that apply to a URL. The default has neither.
 #[derive(Default)]
 pub(super) struct LibpqEnvironment {
@@ -56,7 +60,12 @@ impl LibpqEnvironment {
         let read = |name: &str| {
             Some((name.to_owned(), std::env::var_os(name)?.to_string_lossy().into_owned()))
         };
-        Self { variables: names.filter_map(read).collect(), home: std::env::home_dir() }
+        let home = if cfg!(windows) {
+            std::env::var_os("APPDATA").map(PathBuf::from)
+        } else {
+            std::env::home_dir()
+        };
+        Self { variables: names.filter_map(read).collect(), home }
     }
 
     /// Returns a variable's value, unless it is empty.
@@ -95,27 +104,31 @@ impl LibpqEnvironment {
     }
 
     pub(super) fn default_passfile(&self) -> Option<String> {
-        self.home_file(".pgpass")
+        self.home_file(PASSFILE)
     }
 
     pub(super) fn default_ca(&self) -> Option<String> {
-        self.home_file(".postgresql/root.crt").filter(|path| exists(path))
+        self.tls_file("root.crt").filter(|path| exists(path))
     }
 
     /// Returns the revocation list that libpq would apply along with a CA file.
     pub(super) fn default_crl(&self) -> Option<String> {
-        self.home_file(".postgresql/root.crl").filter(|path| exists(path))
+        self.tls_file("root.crl").filter(|path| exists(path))
     }
 
     /// As in libpq, a file that does not exist means that the client has no certificate.
     pub(super) fn default_certificate(&self) -> Option<String> {
-        let path = self.get("PGSSLCERT").or_else(|| self.home_file(".postgresql/postgresql.crt"));
+        let path = self.get("PGSSLCERT").or_else(|| self.tls_file("postgresql.crt"));
         path.filter(|path| exists(path))
     }
 
     pub(super) fn default_key(&self) -> Option<String> {
-        let default = || self.home_file(".postgresql/postgresql.key").filter(|path| exists(path));
+        let default = || self.tls_file("postgresql.key").filter(|path| exists(path));
         self.get("PGSSLKEY").or_else(default)
+    }
+
+    fn tls_file(&self, name: &str) -> Option<String> {
+        self.home_file(&format!("{TLS_DIRECTORY}/{name}"))
     }
 
     fn home_file(&self, name: &str) -> Option<String> {

@@ -13,7 +13,10 @@ use std::path::PathBuf;
 ///
 /// # Errors
 /// Fails if the password database cannot be read or has no entry for the uid.
-pub(crate) fn home() -> std::io::Result<PathBuf> {
+pub(crate) fn directory() -> std::io::Result<PathBuf> {
+    if !cfg!(any(target_os = "linux", target_os = "macos")) {
+        return Err(std::io::Error::other("an app has only its own directories"));
+    }
     let uid = rustix::process::geteuid().as_raw();
     let mut buffer = vec![0; 1024];
     loop {

@@ -1,23 +1,16 @@
-//! The clock, random numbers and threads of Linux and macOS.
+//! The clock, random numbers and threads of an operating system.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::sys::{BootTime, Clock, Rng, Timestamp};
+use crate::sys::{BootTime, Clock, Rng, Timestamp, boot};
 
-/// The system's boot clock. It is CLOCK_BOOTTIME on Linux. On macOS it is CLOCK_MONOTONIC, which
-/// includes suspend there (like `mach_continuous_time`, unlike CLOCK_UPTIME_RAW).
+/// The system's boot clock, which includes the time for which the system was suspended.
 #[derive(Clone, Copy, Debug)]
 pub struct BootClock;
 
 impl Clock for BootClock {
     fn now(&self) -> BootTime {
-        #[cfg(target_os = "linux")]
-        const ID: rustix::time::ClockId = rustix::time::ClockId::Boottime;
-        #[cfg(not(target_os = "linux"))]
-        const ID: rustix::time::ClockId = rustix::time::ClockId::Monotonic;
-        let at = rustix::time::clock_gettime(ID);
-        let (seconds, nanos) = (at.tv_sec.unsigned_abs(), at.tv_nsec.unsigned_abs());
-        BootTime::from_nanos(seconds * 1_000_000_000 + nanos)
+        boot::time()
     }
 
     #[allow(clippy::disallowed_methods, reason = "the one place that reads the wall clock")]
@@ -60,26 +53,12 @@ pub(crate) fn boot_id() -> std::io::Result<&'static str> {
     if let Some(id) = BOOT.get() {
         return Ok(id);
     }
-    let id = read_boot_id()?;
+    let id = boot::id()?;
     Ok(BOOT.get_or_init(|| id))
-}
-
-#[cfg(all(feature = "sqlite", target_os = "linux"))]
-fn read_boot_id() -> std::io::Result<String> {
-    Ok(std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
-}
-
-#[cfg(all(feature = "sqlite", not(target_os = "linux")))]
-fn read_boot_id() -> std::io::Result<String> {
-    let output = std::process::Command::new("/usr/sbin/sysctl")
-        .args(["-n", "kern.bootsessionuuid"])
-        .output()?;
-    let id = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    if id.is_empty() { Err(std::io::Error::other("kern.bootsessionuuid is empty")) } else { Ok(id) }
 }
 
 /// Returns this machine's host name, for diagnostics.
 #[must_use]
-pub(crate) fn host_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
+pub fn host_name() -> String {
+    gethostname::gethostname().to_string_lossy().into_owned()
 }

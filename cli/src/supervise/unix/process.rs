@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use super::killer::Killer;
 use super::terminal::Terminal;
 use crate::exit::{Exit, Failure, code};
-use crate::table::format_timestamp;
+use crate::supervise::program::{set_environment, spawn_failure, split_command};
 
 /// A change in the program's state.
 pub(super) enum ChildEvent {
@@ -46,24 +46,12 @@ impl Process {
         killer: &Killer,
         terminal: Option<&mut Terminal>,
     ) -> Result<Self, Failure> {
-        let Some((program, arguments)) = argv.split_first() else {
-            return Err(Failure::new(code::USAGE, "no program was specified"));
-        };
+        let (program, arguments) = split_command(argv)?;
         let mut command = Command::new(program);
-        command
-            .args(arguments)
-            .env("LEASEHOLD_NAME", lease.name().as_str())
-            // systemd sets this to the supervisor's pid. If the program inherited it, the program
-            // would assume that it need not send watchdog keep-alives.
-            .env_remove("WATCHDOG_PID");
-        match lease.fencing_token() {
-            // The lease has no fencing token. Do not pass on the token of an enclosing `run` either.
-            Err(_) => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
-            Ok(token) => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
-        };
-        if let Some(tick) = tick {
-            command.env("LEASEHOLD_TICK", format_timestamp(tick.scheduled_at()));
-        }
+        // systemd sets this to the supervisor's pid. If the program inherited it, the program would
+        // assume that it need not send watchdog keep-alives.
+        command.args(arguments).env_remove("WATCHDOG_PID");
+        set_environment(&mut command, lease, tick);
         child::bind_to_parent(&mut command);
         // Read the clock before the remaining time. The opposite order would overestimate the
         // deadline.
@@ -142,14 +130,4 @@ pub(super) fn exit_from_status(status: ExitStatus) -> Exit {
         (None, Some(signal)) => Exit::signal(signal),
         (None, None) => Exit::Code(code::OS_ERROR),
     }
-}
-
-/// Converts a spawn error to a failure with the exit code that a POSIX shell would use.
-fn spawn_failure(program: &OsString, cause: &io::Error) -> Failure {
-    let code = match cause.kind() {
-        io::ErrorKind::NotFound => code::NOT_FOUND,
-        io::ErrorKind::OutOfMemory | io::ErrorKind::WouldBlock => code::OS_ERROR,
-        _ => code::CANNOT_EXECUTE,
-    };
-    Failure::new(code, format!("failed to run {program:?}: {cause}"))
 }

@@ -7,7 +7,8 @@ use leasehold_process as child;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
-use crate::exit::Failure;
+use super::terminal::Terminal;
+use crate::exit::{Exit, Failure};
 
 /// Signals that are forwarded to the program. Before the program starts, they cancel the wait.
 const FORWARDED: [Signal; 6] =
@@ -59,23 +60,26 @@ impl Signals {
         Ok(())
     }
 
-    /// Waits for a signal that cancels the wait for the lock.
+    /// Waits for a signal that cancels the wait for the lock, and returns the exit status for it.
     ///
     /// If a program has already run, the job control handlers are still installed. This method
     /// therefore reaps orphans and emulates the default action of Ctrl-Z.
-    pub(crate) async fn next_cancellation(&mut self) -> Signal {
+    pub(crate) async fn cancelled(&mut self) -> Exit {
         loop {
             match self.next().await {
                 Signal::CHILD => child::reap_orphans(&[]),
                 Signal::CONT => {}
                 Signal::TSTP => child::stop_as_job(false),
-                signal => return signal,
+                Signal::INT if Terminal::open().is_some_and(|tty| tty.is_foreground()) => {
+                    return Exit::Interrupted { group: false };
+                }
+                signal => return Exit::signal(signal.as_raw()),
             }
         }
     }
 
     /// Returns whether a signal that requests shutdown has been received.
-    pub(super) fn stop_requested(&self) -> bool {
+    pub(in crate::supervise) fn stop_requested(&self) -> bool {
         self.stop_requested
     }
 
@@ -92,4 +96,29 @@ impl Signals {
         })
         .await
     }
+}
+
+/// Installs handlers for SIGTERM and SIGINT, and returns a future that waits for either. SIGHUP keeps
+/// its default action, because crossterm reads a closed terminal forever.
+#[cfg(feature = "top")]
+pub(crate) fn termination() -> std::io::Result<impl Future<Output = ()>> {
+    let mut terminate = unix::signal(SignalKind::terminate())?;
+    let mut interrupt = unix::signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}
+
+/// Terminates this process, or its whole `group`, by SIGINT.
+pub(crate) fn exit_by_interrupt(group: bool) {
+    child::restore_default(Signal::INT);
+    // A process can always signal itself.
+    let _ = if group {
+        rustix::process::kill_current_process_group(Signal::INT)
+    } else {
+        rustix::process::kill_process(rustix::process::getpid(), Signal::INT)
+    };
 }

@@ -1,244 +1,30 @@
-//! The supervisor: acquires the lock, runs the program and releases the lock. It handles signals,
-//! child events and lease changes one at a time on the main thread.
+//! Runs the program and releases the lock. It handles signals, child events and lease changes one at
+//! a time on the main thread.
 //!
 //! The program must exit *before* the lease deadline, because another client may hold the lock
 //! after it. Every renewal moves the deadline, so each check reads it again.
 
-use std::ffi::OsString;
-use std::process::ExitStatus;
 use std::time::Duration;
 
 use leasehold::raw::{BootClock, BootTime, Clock};
-use leasehold::recipes::{Campaign, Election, Job, Leadership, Tick};
-use leasehold::{ErrorKind, Lease, Lock, LockOptions, LostReason, ReleaseStatus, WaitTimeout};
+use leasehold::recipes::Tick;
+use leasehold::{Lease, ReleaseStatus};
 use leasehold_process as child;
 use rustix::process::Signal;
-use tokio::runtime::{Builder, Runtime};
 
-use super::group::{GROUP_EXIT_TIMEOUT, drain_group, wait_for_group_exit};
+use super::group::{drain_group, wait_for_group_exit};
 use super::killer::Killer;
 use super::process::{ChildEvent, Process, exit_from_status, signal_group};
 use super::signals::{Signals, TERMINATING};
 use super::terminal::Terminal;
-use crate::exit::{Exit, Failure, code};
+use crate::exit::{Exit, Failure};
 use crate::output;
+use crate::supervise::program::{
+    EXIT_TIMEOUT, KILL_MARGIN, MAX_SLEEP, describe_ending, describe_loss, lost_before_start, report,
+};
+use crate::supervise::target::{Acquired, LockTarget, RunConfig, RunOutcome, Unstarted};
 
-/// How long before the deadline SIGKILL is sent, because killing a process takes time. The margin
-/// is capped at a twentieth of the ttl.
-const KILL_MARGIN: Duration = Duration::from_millis(50);
-
-/// The longest interval between lease checks. It is short because timers stop during system
-/// suspend.
-const MAX_SLEEP: Duration = Duration::from_secs(1);
-
-/// The program to run and the lock to run it under.
-pub(crate) struct RunConfig {
-    pub(crate) target: LockTarget,
-    /// The options of `target`.
-    pub(crate) options: LockOptions,
-    /// How long before the deadline the program gets SIGTERM.
-    pub(crate) kill_after: Duration,
-    pub(crate) command: Vec<OsString>,
-    /// An election to query before campaigning, so that an unusable store is reported at startup.
-    pub(crate) startup_check: Option<Election>,
-}
-
-/// The lock, election or scheduled job that the program runs under.
-pub(crate) enum LockTarget {
-    Lock(Lock),
-    /// If leadership is lost, the supervisor campaigns again.
-    Election(Box<Campaign>),
-    /// The program runs for each tick, until shutdown is requested.
-    Job(Box<Job>),
-}
-
-enum Acquired {
-    Lock(Lease),
-    Leadership(Leadership),
-    Tick(Tick),
-}
-
-/// Drop guard for a lease whose program has not started. Unless it is disarmed, it cancels `min_hold`,
-/// so that another host can run the job.
-struct Unstarted<'a>(&'a Lease);
-
-impl Unstarted<'_> {
-    fn disarm(self) {
-        std::mem::forget(self);
-    }
-}
-
-impl Drop for Unstarted<'_> {
-    fn drop(&mut self) {
-        self.0.cancel_min_hold();
-    }
-}
-
-/// The result of one run of the program.
-enum RunOutcome {
-    Exited(Exit),
-    /// The program was terminated because the lease was ending, or it exited after the lease was
-    /// lost.
-    Lost {
-        /// Whether a restart is ruled out, because shutdown was requested or the program exited by
-        /// itself.
-        is_final: bool,
-    },
-}
-
-/// The delay between retries while the store is unavailable.
-pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// Acquires the lock or leadership, and runs the program while holding it.
-pub(crate) fn run(config: RunConfig) -> Result<Exit, Failure> {
-    event_loop()?.block_on(async {
-        let mut signals = Signals::listen()?;
-        // A candidate with no wait timeout also waits through store outages.
-        let is_election = matches!(config.target, LockTarget::Election(_));
-        let is_job = matches!(config.target, LockTarget::Job(_));
-        let retry_forever =
-            (is_election || is_job) && config.options.wait == WaitTimeout::Unbounded;
-        if let Some(election) = &config.startup_check {
-            tokio::select! {
-                biased;
-                signal = signals.next_cancellation() => return Ok(exit_for_cancelled_wait(signal)),
-                result = election.leader() => drop(result?),
-            }
-        }
-        loop {
-            let (acquired, acquired_at) = tokio::select! {
-                biased;
-                // Dropping the attempt queues its removal from the store. `main` waits for that.
-                signal = signals.next_cancellation() => return Ok(exit_for_cancelled_wait(signal)),
-                acquired = acquire(&config, retry_forever) => acquired?,
-            };
-            let outcome = run_program(&config, &acquired, acquired_at, &mut signals).await;
-            if outcome.is_err() {
-                if let Some(tick) = acquired.tick() {
-                    tick.report(Some("the program could not be run")).await;
-                }
-                acquired.lease().release().await;
-            }
-            let was_leader = acquired.resign_if_leader().await;
-            match outcome? {
-                RunOutcome::Exited(Exit::Code(_)) | RunOutcome::Lost { .. }
-                    if is_job && !signals.stop_requested() => {}
-                RunOutcome::Exited(exit) => return Ok(exit),
-                RunOutcome::Lost { is_final: false } if was_leader => {}
-                RunOutcome::Lost { .. } => return Ok(Exit::Code(code::LOST)),
-            }
-        }
-    })
-}
-
-/// Creates a runtime on the calling thread. The program is killed when the thread that spawned it
-/// exits, so it must be spawned from the main thread and not from a library thread.
-pub(crate) fn event_loop() -> Result<Runtime, Failure> {
-    let runtime = Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|cause| Failure::system("failed to start the event loop", cause))
-}
-
-impl Acquired {
-    fn lease(&self) -> &Lease {
-        match self {
-            Self::Lock(lease) => lease,
-            Self::Leadership(leadership) => leadership.lease(),
-            Self::Tick(tick) => tick.lease(),
-        }
-    }
-
-    fn tick(&self) -> Option<&Tick> {
-        if let Self::Tick(tick) = self { Some(tick) } else { None }
-    }
-
-    /// Resigns leadership, which notifies observers. Returns `false` for an ordinary lock.
-    async fn resign_if_leader(self) -> bool {
-        match self {
-            Self::Lock(_) | Self::Tick(_) => false,
-            Self::Leadership(leadership) => {
-                leadership.resign().await;
-                true
-            }
-        }
-    }
-}
-
-/// Acquires the lock and ensures that nearly the full lease duration remains. After a slow
-/// response, less than `kill_after` may be left, so the lease is extended first.
-async fn acquire(
-    config: &RunConfig,
-    retry_forever: bool,
-) -> leasehold::Result<(Acquired, BootTime)> {
-    let (ttl, limit) = (config.options.ttl, config.options.max_hold.unwrap_or(config.options.ttl));
-    let deadline = match config.options.wait {
-        WaitTimeout::Unbounded => BootTime::NEVER,
-        WaitTimeout::After(limit) => BootClock.now() + limit,
-        WaitTimeout::NoWait => BootTime::default(),
-    };
-    loop {
-        let mut options = config.options.clone();
-        if let WaitTimeout::After(remaining) = &mut options.wait {
-            *remaining = deadline.since(BootClock.now());
-        }
-        let acquired = match &config.target {
-            LockTarget::Lock(lock) => {
-                lock.clone().with_options(options).acquire().await.map(Acquired::Lock)
-            }
-            LockTarget::Election(campaign) => Campaign::clone(campaign)
-                .with_options(options)
-                .acquire()
-                .await
-                .map(Acquired::Leadership),
-            LockTarget::Job(job) => job.next_tick().await.and_then(|tick| {
-                let closed = || leasehold::Error::new(ErrorKind::ShutDown, "the client is closed");
-                tick.map(Acquired::Tick).ok_or_else(closed)
-            }),
-        };
-        let error = match acquired {
-            Ok(acquired) => {
-                let acquired_at = BootClock.now();
-                if acquired.lease().remaining() >= ttl.min(limit) / 10 * 9 {
-                    return Ok((acquired, acquired_at));
-                }
-                // A signal may cancel this future during the renewal.
-                let unstarted = Unstarted(acquired.lease());
-                match acquired.lease().extend(ttl).await {
-                    Ok(_) => {
-                        unstarted.disarm();
-                        return Ok((acquired, acquired_at));
-                    }
-                    // The lease was not extended in time. The program has not started, so it is
-                    // safe to wait again.
-                    Err(error) if BootClock.now() < deadline && is_transient(error.kind()) => {
-                        tracing::warn!(%error, "failed to extend the lease; waiting again");
-                        continue;
-                    }
-                    Err(error) => error,
-                }
-            }
-            Err(error) => error,
-        };
-        if !retry_forever || !is_transient(error.kind()) {
-            return Err(error);
-        }
-        tracing::warn!(%error, "campaign failed; campaigning again");
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
-}
-
-/// Returns whether an acquire that failed with `kind` may succeed on a retry.
-fn is_transient(kind: ErrorKind) -> bool {
-    matches!(kind, ErrorKind::StoreUnavailable | ErrorKind::Lost)
-}
-
-/// Returns the exit status for a signal that cancelled the wait.
-pub(crate) fn exit_for_cancelled_wait(signal: Signal) -> Exit {
-    let at_terminal =
-        signal == Signal::INT && Terminal::open().is_some_and(|tty| tty.is_foreground());
-    if at_terminal { Exit::Interrupted { group: false } } else { Exit::signal(signal.as_raw()) }
-}
-
-async fn run_program(
+pub(in crate::supervise) async fn run_program(
     config: &RunConfig,
     acquired: &Acquired,
     acquired_at: BootTime,
@@ -251,13 +37,8 @@ async fn run_program(
     let mut terminal = Terminal::open();
     let killer = Killer::start()?;
     if !lease.is_held() {
-        // This can happen if the system was suspended after the acquire.
         killer.stop();
-        output::print_error(&format!(
-            "lock {}: the lease was lost before the program started",
-            lease.name()
-        ));
-        return Ok(RunOutcome::Lost { is_final: false });
+        return Ok(lost_before_start(lease));
     }
     let process = match Process::start(&config.command, lease, tick, &killer, terminal.as_mut()) {
         Ok(process) => process,
@@ -385,16 +166,8 @@ impl Supervisor<'_> {
         delay
     }
 
-    /// Describes why the lease is ending. The library reports a reason only after the loss, so
-    /// until then the reason is inferred.
     fn loss_message(&self, remaining: Duration) -> String {
-        let held_for = BootClock.now().since(self.acquired_at);
-        let reason = self.lease.lost_reason().unwrap_or(match self.config.options.max_hold {
-            // The library started counting `max_hold` slightly earlier, so allow a 10% margin.
-            Some(limit) if held_for + remaining + limit / 10 >= limit => LostReason::MaxHold,
-            _ => LostReason::StoreUnreachable,
-        });
-        describe_loss(reason).to_owned()
+        describe_ending(self.config, self.lease, self.acquired_at, remaining).to_owned()
     }
 
     fn kill(&mut self, reason: String) {
@@ -530,8 +303,7 @@ impl Supervisor<'_> {
             self.process.reap()
         };
         if signaled || loss.is_some() {
-            wait_for_group_exit(group, self.lease.remaining().min(GROUP_EXIT_TIMEOUT), || true)
-                .await;
+            wait_for_group_exit(group, self.lease.remaining().min(EXIT_TIMEOUT), || true).await;
         }
         if let (Some(tick), Ok(status)) = (self.tick, &status) {
             report(tick, *status, loss.as_deref()).await;
@@ -564,31 +336,5 @@ impl Supervisor<'_> {
         let Some(reason) = loss else { return Ok(RunOutcome::Exited(exit)) };
         output::print_error(&format!("lock {}: {reason}; {detail}", self.lease.name()));
         Ok(RunOutcome::Lost { is_final })
-    }
-}
-
-/// Records the outcome of a scheduled run. `loss` is the message of a lease that was ending.
-async fn report(tick: &Tick, status: ExitStatus, loss: Option<&str>) {
-    match loss {
-        Some(loss) if loss == describe_loss(LostReason::MaxHold) => tick.report_timeout().await,
-        Some(loss) => tick.report(Some(loss)).await,
-        None if status.success() => tick.report(None).await,
-        None => {
-            output::print_error(&format!("job {} failed with {status}", tick.lease().name()));
-            tick.report(Some(&status.to_string())).await;
-        }
-    }
-}
-
-/// Returns the message for a lost lease.
-fn describe_loss(reason: LostReason) -> &'static str {
-    match reason {
-        LostReason::MaxHold => "--max-hold was reached (max_hold)",
-        LostReason::Revoked => "the lease was force-released (revoked)",
-        LostReason::Superseded => "another client holds the lock (superseded)",
-        LostReason::StoreUnreachable => "the lease could not be renewed (store_unreachable)",
-        LostReason::SessionExpired => "the store session expired (session_expired)",
-        LostReason::Expired => "the lease was not renewed in time (expired)",
-        _ => "leasehold was shut down (shutdown)",
     }
 }

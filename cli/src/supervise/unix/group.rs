@@ -9,10 +9,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use super::killer::Killer;
 use super::process::signal_group;
 use super::signals::Signals;
-
-/// How long to wait for killed processes to disappear before releasing the lock. The wait is
-/// bounded because a zombie may never be reaped.
-pub(super) const GROUP_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
+use crate::supervise::program::EXIT_TIMEOUT;
 
 /// Waits for the rest of `group` to exit, because those processes still work under the lock and may
 /// still be handling the signal that terminated the program.
@@ -50,7 +47,7 @@ pub(super) async fn drain_group(
     }
     // After seeing another user's process, wait for the whole group. That process may start
     // children that run as the current user.
-    let (deadline, mut other_user) = (BootClock.now() + GROUP_EXIT_TIMEOUT, false);
+    let (deadline, mut other_user) = (BootClock.now() + EXIT_TIMEOUT, false);
     while lease.is_held() && !group_has_exited(group) && (other_user || BootClock.now() < deadline)
     {
         other_user |= belongs_to_other_user(group);

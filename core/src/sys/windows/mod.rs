@@ -1,0 +1,18 @@
+//! The services of Windows.
+
+pub(crate) mod boot;
+#[cfg(feature = "net")]
+pub(crate) mod certificates;
+#[cfg(feature = "sqlite")]
+pub(crate) mod datagram;
+#[cfg_attr(not(all(feature = "sqlite", feature = "postgres")), allow(dead_code))]
+pub(crate) mod file;
+#[cfg(feature = "sqlite")]
+pub(crate) mod home;
+#[cfg(feature = "sqlite")]
+pub(crate) mod lock_file;
+#[cfg(feature = "net")]
+#[cfg_attr(not(any(feature = "redis", feature = "postgres")), allow(dead_code))]
+pub(crate) mod socket;
+#[cfg(feature = "sqlite")]
+pub(crate) mod volume;
