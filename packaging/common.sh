@@ -19,6 +19,8 @@ fail() {
 # Sets the names that each ecosystem has for the Rust target $1.
 describe() {
   local arch=${1%%-*} node_arch jna_arch
+  # What a library's file name starts with, what a program's ends with, and Python's names for the module.
+  prefix=lib exe='' extension=_native.abi3.so free_threaded_extension=_native.so
   case $arch in
     x86_64) node_arch=x64 jna_arch=x86-64 ;;
     aarch64) node_arch=arm64 jna_arch=aarch64 ;;
@@ -32,6 +34,10 @@ describe() {
       ;;
     x86_64-apple-darwin | aarch64-apple-darwin)
       wheel_platform=macosx_11_0_${arch/aarch64/arm64} npm_platform=darwin-$node_arch jna_platform=darwin-$jna_arch suffix=dylib
+      ;;
+    x86_64-pc-windows-gnu)
+      wheel_platform=win_amd64 npm_platform=win32-x64 jna_platform=win32-x86-64 suffix=dll
+      prefix='' exe=.exe extension=_native.pyd free_threaded_extension=_native.cp314t-win_amd64.pyd
       ;;
     *) fail "cannot package for $1: docs/platforms.md lists the targets" ;;
   esac

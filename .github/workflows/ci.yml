@@ -34,6 +34,19 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
 
+  # The test kit needs Unix, so this tests the Python package and the command on the embedded store.
+  windows:
+    runs-on: windows-2025
+    timeout-minutes: 60
+    defaults: { run: { shell: bash } }
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - run: |
+          cargo build -p leasehold-cli -p leasehold-node -p leasehold-uniffi
+          pip install --constraint python/requirements/test.txt ./python pytest
+          pytest -k 'not redis' python/tests/test_{scenarios,platform}.py
+
   # The core and the native bindings, on the stores that the machine has.
   platforms:
     strategy:

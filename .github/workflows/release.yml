@@ -30,6 +30,7 @@ jobs:
           - { target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm }
           - { target: x86_64-apple-darwin, runner: macos-15-intel }
           - { target: aarch64-apple-darwin, runner: macos-15 }
+          - { target: x86_64-pc-windows-gnu, runner: ubuntu-24.04 }
     runs-on: ${{ matrix.runner }}
     steps:
       - uses: actions/checkout@v5
@@ -96,6 +97,30 @@ jobs:
         with: { name: dist, path: dist }
       - run: make test-packages PACKAGES="${{ matrix.packages }}"
 
+  # The runner has no Redis, so this uses the memory store and SQLite.
+  test-windows:
+    needs: assemble
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14t"]
+    runs-on: windows-2025
+    defaults: { run: { shell: bash } }
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - uses: actions/setup-python@v6
+        with: { python-version: "${{ matrix.python }}" }
+      - run: |
+          pip install --no-index --find-links dist/wheel leasehold-lock
+          pip install --constraint python/requirements/test.txt pytest
+          LEASEHOLD_CLI=leasehold CARGO_TARGET_DIR=. pytest -k 'not redis' python/tests/test_{scenarios,platform}.py
+      - run: |
+          mkdir smoke && cd smoke && npm init --yes
+          npm install --offline ../dist/npm/leasehold-[0-9]*.tgz ../dist/npm/leasehold-win32-x64-*.tgz
+          node --eval 'require("leasehold").connect().withLock("a", (lease) => console.log(lease.fencingToken))'
+
   test-musl:
     needs: assemble
     strategy:
@@ -116,7 +141,7 @@ jobs:
   # The registries of Python, Node and Rust trust this workflow and environment, so they need no stored token.
   pypi:
     if: github.event_name == 'push'
-    needs: [test, test-musl, android, apple]
+    needs: [test, test-musl, test-windows, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { id-token: write }
@@ -129,7 +154,7 @@ jobs:
 
   npm:
     if: github.event_name == 'push'
-    needs: [test, test-musl, android, apple]
+    needs: [test, test-musl, test-windows, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { id-token: write }
@@ -146,7 +171,7 @@ jobs:
 
   crates:
     if: github.event_name == 'push'
-    needs: [test, test-musl, android, apple]
+    needs: [test, test-musl, test-windows, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { contents: read, id-token: write }
@@ -162,7 +187,7 @@ jobs:
 
   maven:
     if: github.event_name == 'push'
-    needs: [test, test-musl, android, apple]
+    needs: [test, test-musl, test-windows, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     steps:
@@ -189,7 +214,7 @@ jobs:
   # The command and the Swift packages have no registry. The AAR is not in one until it has been run on a device.
   archives:
     if: github.event_name == 'push'
-    needs: [test, test-musl, android, apple]
+    needs: [test, test-musl, test-windows, android, apple]
     runs-on: ubuntu-24.04
     environment: release
     permissions: { contents: write }

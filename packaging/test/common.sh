@@ -22,7 +22,13 @@ port=$("$tools/python" -c 'import socket; print(socket.create_server(("127.0.0.1
 "$redis/redis-server" --bind 127.0.0.1 --port "$port" --save '' >redis.log &
 redis_pid=$!
 checks=0
-trap 'kill "$redis_pid"; wait; rm -rf "$project"; echo "suite: $checks tests, 0 ignored"' EXIT
+clean_up() {
+  kill "$redis_pid"
+  wait
+  rm -rf "$project"
+  echo "suite: $checks tests, 0 ignored"
+}
+trap clean_up EXIT
 # Redis does not signal that it is ready.
 until "$redis/redis-cli" -p "$port" ping >/dev/null 2>&1; do
   kill -0 "$redis_pid" || fail "Redis did not start: $(cat redis.log)"

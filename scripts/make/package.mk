@@ -38,3 +38,22 @@ test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready nod
 
 test-package-%:
 	@$(SUITE) run package-$* -- packaging/test/$*
+
+##@ Other platforms
+
+# They run under emulation, which needs Linux on x86-64 with user namespaces, apt-get and micromamba.
+EMULATED_TARGETS ?= x86_64-pc-windows-gnu aarch64-unknown-linux-gnu
+.PHONY: test-platforms platform-packages test-free-threaded
+test-platforms: platform-packages ## Build and test the packages for Windows, ARM and free-threaded Python (PACKAGE_PROFILE=dev)
+	@$(call summarize,$(addprefix test-platform-,$(EMULATED_TARGETS)) test-free-threaded)
+
+platform-packages: .cache/packaging-test/ready
+	@$(FETCH_SERVER) redis
+	@$(FETCH_TOOL) wine windows qemu arm64 python314t
+	@$(SUBMAKE) package PACKAGES="cli wheel npm jar" TARGETS="x86_64-unknown-linux-gnu $(EMULATED_TARGETS)"
+
+test-platform-%:
+	@$(SUITE) run $* -- packaging/test/platform $*
+
+test-free-threaded:
+	@$(SUITE) run free-threaded -- packaging/test/free-threaded
