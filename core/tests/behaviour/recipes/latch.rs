@@ -86,6 +86,8 @@ async fn concurrent_calls_each_count_once(fixture: &Fixture<'_>) {
 }
 
 async fn waiters_are_notified_without_polling(fixture: &Fixture<'_>) {
+    // A waiter does not create a database's tables, and polls until someone else has.
+    count_down(&latch(fixture, 1, 2), 1).await;
     let client = fixture.client_with(without_heartbeats());
     for round in 0..3 {
         let name = format!("quick {round}");
