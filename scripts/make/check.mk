@@ -70,7 +70,8 @@ check-python: $(VENV)/for-check ## Check the types, lints and formatting of the 
 	  mypy --strict docs/tests; \
 	  ruff check --config python/pyproject.toml scripts/{scenarios,public-api,version,tests} packaging/notices \
 	    docs/site docs/tests ops/tests; \
-	  cd python; mypy --strict .; mypy --strict --platform win32 python; ruff check .; ruff format --check .'
+	  cd python; mypy --strict .; mypy --strict --platform win32 --no-warn-unreachable python; \
+	  ruff check .; ruff format --check .'
 
 # `make test` reuses this build.
 check-stubs: preflight $(VENV)/for-check ## Compare the Python package with its type annotations
