@@ -55,6 +55,15 @@ pub(super) fn split_hosts(text: &str) -> Result<Vec<Url>> {
         // parsed as the host, path or query, and appear in later messages.
         return Err(malformed(text, "is ambiguous"));
     }
+    // Appending `?b=2` to a URL that ends with `?a=1` would make it a part of that value.
+    let starts_parameter = |rest: &str| rest.split('&').next().is_some_and(|it| it.contains('='));
+    if text[end..].split('?').skip(2).any(starts_parameter) {
+        let problem = "has a second ?: separate parameters with &, and in a value write ? as %3F";
+        return Err(Error::invalid_input(format!(
+            "{} {problem}",
+            quote_truncated(&redacted(text))
+        )));
+    }
     let with_host = |host| parse_with_host(&[&text[..start], host, &text[end..]].concat());
     text[start..end].split(',').map(with_host).collect()
 }
@@ -152,4 +161,16 @@ pub(crate) fn redacted(text: &str) -> String {
 
 pub(super) fn is_scheme(text: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_question_mark_does_not_hide_a_parameter() {
+        let error = split_hosts("redis://h?prefix=a?password=secret").unwrap_err();
+        assert!(error.message().contains("second ?") && !error.message().contains("secret"));
+        assert!(split_hosts("redis://h?prefix=a?&db=1").is_ok());
+    }
 }

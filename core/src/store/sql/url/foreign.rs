@@ -76,7 +76,7 @@ pub(super) fn translate(
         let key = key(name);
         let (name, value) = match key.as_str() {
             key if !matches!(key, "password" | "passwd") && contains_parameter(value) => {
-                return Err("has a ? or ; between two parameters: separate them with &".into());
+                return Err("has a ; between two parameters: separate them with &".into());
             }
             _ if flags.apply(&key, value)? => continue,
             "pgbouncer" if value == "true" && !mysql => ("listen", "no".to_owned()),
@@ -111,9 +111,9 @@ pub(super) fn translate(
     Ok(translated)
 }
 
-/// Detects `a=1?b=2`, the result of appending `?b=2` to a URL that already has parameters.
+/// Detects `a=1;b=2`, which is how some JDBC drivers separate parameters.
 fn contains_parameter(value: &str) -> bool {
-    value.split(['?', ';']).skip(1).any(|rest| rest.contains('='))
+    value.split(';').skip(1).any(|rest| rest.contains('='))
 }
 
 /// Returns a name in lower case and without separators, because drivers differ in those.
