@@ -15,14 +15,14 @@ use leasehold_testkit::tier::Tier::{self, Basic, Rest};
 const THREADS: usize = 4;
 
 const REDIS_STORES: &[(Tier, &str, ServerKind, RedisVariant)] = {
-    use RedisVariant::{Dialect, Dual, MinimalAcl, NoLua, Plain, Tls};
+    use RedisVariant::{Dialect, Dual, MinimalAcl, Plain, Tls};
     use ServerKind::{Redis, Redis6, Redis8, Valkey, Valkey9};
     &[
         (Basic, "redis", Redis, Plain),
         (Rest, "valkey", Valkey, Plain),
         (Rest, "redis6", Redis6, Plain),
-        (Rest, "redis8", Redis8, NoLua),
-        (Rest, "valkey9", Valkey9, NoLua),
+        (Rest, "redis8", Redis8, Plain),
+        (Rest, "valkey9", Valkey9, Plain),
         (Rest, "redis-acl", Redis, MinimalAcl),
         (Rest, "redis-tls", Redis, Tls),
         (Rest, "redis-python-redis-lock", Redis, Dialect(PythonRedisLock)),
@@ -38,7 +38,6 @@ fn main() -> ExitCode {
         tests(Basic, "sqlite", "sqlite", || SqliteHarness::new(1)),
         tests(Basic, "sqlite-real", "sqlite", SqliteHarness::real),
         tests(Basic, "redis-simulated", "memory", || Ok(SimRedisHarness::new(1))),
-        tests(Basic, "nolua-simulated", "memory", || Ok(SimRedisHarness::without_lua(1))),
     ];
     let redis = REDIS_STORES.iter().map(|&(tier, store, kind, variant)| {
         tests(tier, store, kind.name(), move || RedisHarness::new(kind, variant))

@@ -35,8 +35,8 @@ export class Lease extends LeaseBase {
    * 1. Send it with each write, so that the resource can reject a stale holder. Do not write with
    * the token of permits. `upgrade()` changes it.
    *
-   * @throws `UnsupportedError` if the lease is a reader's, is `degraded`, or is from Redis with
-   *   `lua=no`.
+   * @throws `UnsupportedError` if the lease is a reader's, is `degraded`, or is from ShedLock's
+   *   table.
    */
   get fencingToken(): number {
     try {

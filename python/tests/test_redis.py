@@ -400,24 +400,3 @@ def test_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
         client.force_release("a", reason="stuck")
     assert client.force_release("a", reason="stuck", foreign=True)
     assert not client.is_locked("a")
-
-
-@pytest.mark.rest
-def test_store_without_fencing_tokens_raises(tmp_path: Path) -> None:
-    servers = os.environ.get("LEASEHOLD_SERVERS", Path(__file__).parents[2] / ".cache/servers")
-    program = Path(servers) / "redis8/bin/redis-server"
-    if not program.exists():
-        pytest.skip("lua=no requires Redis 8.4: run `make servers`")
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    command = [str(program), "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
-    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
-        try:
-            assert any("Ready to accept" in line for line in server.stdout or ())
-            with leasehold.connect(f"redis://127.0.0.1:{port}?lua=no") as client:
-                with client.lock("a") as lease:
-                    with pytest.raises(leasehold.Unsupported):
-                        _ = lease.fencing_token
-                    assert repr(lease) == "<Lease of 'a', held>"
-        finally:
-            server.kill()

@@ -66,7 +66,6 @@ fn documented_capabilities_are_current() {
         ("Redis with Sentinel", "redis+sentinel://host/primary"),
         ("Redis Cluster", "redis+cluster://host"),
         ("Redis with `protocol=2`", "redis://host?protocol=2"),
-        ("Redis with `lua=no`", "redis://host?lua=no"),
         ("Redlock", "redlock://a,b,c"),
         ("etcd", "etcd://host"),
         ("ZooKeeper", "zookeeper://host"),

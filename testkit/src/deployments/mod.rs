@@ -34,7 +34,6 @@ pub const ALL: &[Kind] = &[
     redis::REDIS,
     redis::VALKEY,
     redis::MINIMAL_USER,
-    redis::WITHOUT_LUA,
     redis::SENTINEL,
     redis::CLUSTER,
     redis::TWEMPROXY,

@@ -37,17 +37,6 @@ pub(super) const MINIMAL_USER: Kind = Kind {
     ..VARIANT
 };
 
-pub(super) const WITHOUT_LUA: Kind = Kind {
-    name: "redis-nolua",
-    server: "redis8",
-    tier: Tier::Rest,
-    start: || {
-        let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis8))?;
-        Ok(Box::new(Configured(server, "redis://HOSTS?lua=no")))
-    },
-    ..REDIS
-};
-
 pub(super) const SENTINEL: Kind = Kind {
     name: "redis-sentinel",
     start: || Ok(Box::new(RedisSentinels::start(ServerKind::Redis)?)),

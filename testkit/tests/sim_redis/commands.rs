@@ -28,7 +28,6 @@ pub(crate) const COMMANDS: &[&str] = &[
     "INCR K",
     "INCRBY K N",
     "STRLEN K",
-    "GETDEL K",
     "DEL K",
     "DEL K K",
     "UNLINK K",

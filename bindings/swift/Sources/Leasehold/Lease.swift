@@ -29,7 +29,7 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     ///
     /// Only ``upgrade()`` changes it. Do not use the token of permits for writes.
     ///
-    /// - Throws: ``LockError/Code/unsupported`` if the lease is a read lease, is degraded, or is from Redis with `lua=no`.
+    /// - Throws: ``LockError/Code/unsupported`` if the lease is a read lease, is degraded, or is from ShedLock's table.
     public var fencingToken: Int {
         get throws { Int(try mapFailure(lock: name, state.native.fencingToken)) }
     }

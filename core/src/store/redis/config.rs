@@ -26,8 +26,6 @@ pub struct RedisConfig {
     pub dialect: Dialect,
     /// Another library's layout whose key is held too, during a migration.
     pub dual: Option<Dialect>,
-    /// Whether the server runs scripts.
-    pub lua: bool,
     /// The kind of server that is expected. Others are rejected.
     pub mode: ServerMode,
     /// The protocol version, or `None` to use RESP3 if the server supports it.
@@ -76,7 +74,6 @@ impl Default for RedisConfig {
             prefix: String::new(),
             dialect: Dialect::Plain,
             dual: None,
-            lua: true,
             mode: ServerMode::Standalone,
             protocol: None,
             wait_replicas: 0,

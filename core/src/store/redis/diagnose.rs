@@ -236,7 +236,7 @@ pub(super) async fn check_commands(
     let mut denied = Vec::new();
     for (name, reply) in names.into_iter().zip(replies) {
         match (name, Failure::of(&reply)) {
-            (_, Some(Failure::Permission)) => denied.push(name),
+            (_, Some(Failure::Permission | Failure::ScriptsForbidden)) => denied.push(name),
             ("EVALSHA", Some(Failure::NoScript)) | ("HSET" | "HINCRBY", Some(Failure::Other)) => {}
             _ => drop(check(reply)?),
         }

@@ -24,6 +24,10 @@ pub(super) enum Failure {
     Authentication,
     #[error(": docs/redis.md lists the rights that the user needs")]
     Permission,
+    #[error(
+        ": leasehold's locks are Lua scripts, so the server must allow EVAL and EVALSHA (see docs/redis.md)"
+    )]
+    ScriptsForbidden,
     #[error(": the server is sharded; for Redis Cluster, use redis+cluster://")]
     Cluster,
     #[error(
@@ -34,8 +38,6 @@ pub(super) enum Failure {
     NoScript,
     #[error("")]
     UnknownCommand,
-    #[error("")]
-    WrongType,
     #[error(": the next fencing token would exceed 2^53-1, so check the server's clock")]
     TokenOverflow,
     #[error("")]
@@ -62,11 +64,11 @@ impl Failure {
             "OOM" => Self::OutOfMemory,
             "MISCONF" => Self::CannotPersist,
             "NOAUTH" | "WRONGPASS" => Self::Authentication,
+            "NOPERM" | "ERR" if rejects_scripts(details) => Self::ScriptsForbidden,
             "NOPERM" => Self::Permission,
             "MOVED" | "ASK" | "CROSSSLOT" => Self::Cluster,
             "NOPROTO" => Self::NoResp3,
             "NOSCRIPT" => Self::NoScript,
-            "WRONGTYPE" => Self::WrongType,
             _ if says("LEASEHOLD_TOKEN_OVERFLOW") => Self::TokenOverflow,
             _ if says("max number of clients") => Self::Busy,
             // A script touched a key of a migrating slot.
@@ -81,10 +83,16 @@ impl Failure {
             _ if says("unknown command") && says("HELLO") => Self::NoResp3,
             _ if says("unknown command") || says("unsupported command") => Self::UnknownCommand,
             _ if says("syntax error") => Self::UnknownCommand,
-            _ if says("Key should be of string type") => Self::WrongType,
             _ => Self::Other,
         }
     }
+}
+
+/// Recognizes an ACL that denies `EVAL` or `EVALSHA`, and a server on which they were removed.
+fn rejects_scripts(details: &str) -> bool {
+    let details = details.split(", with args").next().unwrap_or_default().to_ascii_lowercase();
+    let is_refusal = details.contains("unknown command") || details.contains("permissions to run");
+    is_refusal && details.split(['\'', '`']).any(|word| word == "eval" || word == "evalsha")
 }
 
 /// A cluster node's reason for not executing a command.

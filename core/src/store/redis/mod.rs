@@ -29,7 +29,6 @@ mod liveness;
 mod notify;
 mod rate_limit;
 mod replication;
-mod scriptless;
 pub(super) mod scripts;
 #[cfg(feature = "redis")]
 mod sentinel;
@@ -111,8 +110,5 @@ pub fn open(
     env: &Env,
     config: &RedisConfig,
 ) -> Arc<dyn QueueBackend> {
-    match config.lua {
-        true => Arc::new(store::RedisStore::new(transport, env, config)),
-        false => Arc::new(scriptless::ScriptlessStore::new(transport, env, config)),
-    }
+    Arc::new(store::RedisStore::new(transport, env, config))
 }

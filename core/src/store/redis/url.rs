@@ -55,8 +55,6 @@ pub struct RedisUrl {
     pub(crate) dialect: Dialect,
     /// Another library's layout whose key is held too during a migration, from `?dual=`.
     pub(crate) dual: Option<Dialect>,
-    /// Whether to use Lua scripts. It is `true` unless the URL has `?lua=no`.
-    pub(crate) lua: bool,
     /// The certificates, and how the server's is verified.
     pub(crate) tls_options: Box<TlsOptions>,
     /// The protocol version, from `?protocol=`. By default it is negotiated.
@@ -145,7 +143,6 @@ impl RedisUrl {
             prefix: String::new(),
             dialect: Dialect::Plain,
             dual: None,
-            lua: true,
             tls_options: Box::default(),
             protocol: None,
             wait_replicas: 0,
@@ -163,12 +160,6 @@ impl RedisUrl {
     fn check_combination(&self) -> Result<()> {
         if let Some(dual) = self.dual {
             self.dialect.check_dual(&self.prefix, dual)?;
-        }
-        let plain = self.dialect == Dialect::Plain && self.dual.is_none();
-        if !self.lua && (!plain || self.wait_replicas > 0) {
-            return Err(invalid(
-                "cannot combine lua=no with dialect, dual or wait_replicas, which need scripts",
-            ));
         }
         let has_second_key = self.dual.is_some() || self.dialect == Dialect::PythonRedisLock;
         if has_second_key && matches!(self.topology, Topology::Cluster(_)) {
@@ -199,7 +190,6 @@ impl RedisUrl {
             prefix: self.prefix.clone(),
             dialect: self.dialect,
             dual: self.dual,
-            lua: self.lua,
             mode,
             protocol,
             wait_replicas: self.wait_replicas,

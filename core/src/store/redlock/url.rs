@@ -87,9 +87,9 @@ fn parse_node(scheme: &str, url: &Url) -> Result<RedisUrl> {
     let node = RedisUrl::parse(&text).map_err(|error| {
         invalid(&format!("is read as a Redis URL, apart from max_ttl, quarantine and tls: {error}"))
     })?;
-    if !node.lua || node.dialect != Dialect::Plain || node.dual.is_some() {
+    if node.dialect != Dialect::Plain || node.dual.is_some() {
         return Err(invalid(
-            "cannot have dialect, dual or lua=no; to match another library's keys, set prefix",
+            "cannot have dialect or dual; to match another library's keys, set prefix",
         ));
     }
     Ok(node)
@@ -145,7 +145,6 @@ mod tests {
             ("redlock://a,b,c?max_ttl=500ms", "whole seconds"),
             ("redlock://a,b,c?max_ttl=5&quarantine=no", "turns off"),
             ("redlock://a,b,c?quarantine=off", "yes or no"),
-            ("redlock://a,b,c?lua=no", "lua=no"),
             ("redlock://a,b,c?dialect=redisson", "dialect"),
             ("redlock://a,b,c?maxttl=1", "\"maxttl\""),
             ("redlock://a,b,c#x", "fragment"),

@@ -241,7 +241,7 @@ fn invalid_groups_are_rejected() {
         assert!(!format!("{result:?}").contains("secret"), "{result:?}");
         assert_error(result, ErrorKind::InvalidInput, expected);
     }
-    let scriptless = open(config([("a", format!("{UNREACHABLE}?lua=no"))]));
-    let result = leasehold::block_on(try_on(&scriptless, "a"));
+    let without_kv = open(config([("a", "redlock://a,b,c".to_owned())]));
+    let result = leasehold::block_on(try_on(&without_kv, "a"));
     assert_error(result, ErrorKind::Unsupported, r#""a" cannot be a shard"#);
 }

@@ -25,7 +25,6 @@ pub(super) fn tests() -> Vec<Test> {
     let mut tests = vec![
         trial(ServerKind::Redis, "unsafe_settings_are_found", unsafe_settings_are_found),
         trial(ServerKind::Redis, "replication_is_found", replication_is_found),
-        trial(ServerKind::Redis8, "scriptless_store_is_checked", scriptless_store_is_checked),
     ];
     // Each of these words its permission errors differently.
     for kind in [ServerKind::Redis6, ServerKind::Redis, ServerKind::Valkey9] {
@@ -57,7 +56,6 @@ fn unsafe_settings_are_found(server: &RedisServer) {
     let url = server.url();
     assert_findings(&url, &[]);
     assert_skew_is_found(&url);
-    assert_findings(&format!("{url}?lua=no"), &["error UNSUPPORTED: needs Redis 8.4"]);
 
     run(server, "CONFIG SET maxmemory 1");
     assert_findings(&url, &["error STORE_FAILED: memory is full"]);
@@ -120,9 +118,3 @@ fn each_missing_permission_is_named(server: &RedisServer) {
     assert_findings(&url, &["error MISSING_PERMISSION: a lock's keys", NO_INFO]);
 }
 
-fn scriptless_store_is_checked(server: &RedisServer) {
-    let url = |rules| user_with(server, &format!("~* +@all -@scripting {rules}")) + "?lua=no";
-    assert_findings(&url("+getdel"), &[]);
-    assert_findings(&url("-getdel"), &["error MISSING_PERMISSION: GETDEL"]);
-    assert_findings(&url("-delex"), &["error STORE_FAILED: NOPERM"]);
-}

@@ -20,10 +20,7 @@ const CASES: &[Case<fn() -> Outcome>] = cases![
 ];
 
 pub(super) fn tests() -> Vec<Test> {
-    let mut tests = super::own_servers(Tier::Rest, "redis", CASES);
-    let without_scripts: &[Case<fn() -> Outcome>] = cases![reconnect_checks_leases_without_scripts];
-    tests.extend(super::own_servers(Tier::Rest, "valkey9", without_scripts));
-    tests
+    super::own_servers(Tier::Rest, "redis", CASES)
 }
 
 /// The address moves to a replica that lacks the latest writes, after a time without any server.
@@ -49,19 +46,6 @@ fn reconnect_reports_only_the_missing_leases() -> Outcome {
     assert!(kept.is_held());
     let holders = replica.admin(&["ZRANGE", &keys.holders, "0", "0", "WITHSCORES"]);
     assert_eq!(holders.list()[1].text(), before, "the check must not extend a lease");
-    Ok(())
-}
-
-fn reconnect_checks_leases_without_scripts() -> Outcome {
-    let server = RedisServer::start(&RedisSetup::new(ServerKind::Valkey9))?;
-    let client = connect(&format!("{}?lua=no", server.url()));
-    let [kept, missing] = ["kept", "missing"].map(|name| acquire(&client, name, LONG_TTL));
-    let expiry = server.admin(&["PEXPIRETIME", "kept"]);
-    server.admin(&["DEL", "missing"]);
-    server.admin(&["CLIENT", "KILL", "TYPE", "normal"]);
-    assert_eq!(await_loss(&missing), LostReason::Expired);
-    assert!(kept.is_held());
-    assert_eq!(server.admin(&["PEXPIRETIME", "kept"]), expiry);
     Ok(())
 }
 

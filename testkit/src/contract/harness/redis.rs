@@ -38,9 +38,6 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(20);
 pub const MINIMAL_ACL: &str = "~* resetchannels &*leasehold:* -@all +select +ping +subscribe +publish +scan +evalsha +eval +time +get +mget +set +del +pttl +pexpire \
 +exists +hget +hmget +hset +hdel +hincrby +zadd +zrem +zcard +zrange +zrangebyscore +zcount +zscore +zremrangebyscore";
 
-/// The minimal ACL rules for `lua=no`, except for the server-specific conditional delete command.
-const NO_LUA_ACL: &str = "~* resetchannels -@all +select +ping +set +pttl +getdel";
-
 /// The authentication, transport and key layout that the clients use.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum RedisVariant {
@@ -48,8 +45,6 @@ pub enum RedisVariant {
     Plain,
     /// A user with [`MINIMAL_ACL`].
     MinimalAcl,
-    /// No scripts (`lua=no`), with minimal permissions.
-    NoLua,
     /// TLS with a password.
     Tls,
     /// The key layout of this dialect, with minimal permissions.
@@ -73,7 +68,6 @@ impl RedisVariant {
     fn query(self) -> String {
         match self {
             Self::Plain | Self::MinimalAcl | Self::Tls => String::new(),
-            Self::NoLua => "?lua=no".to_owned(),
             Self::Dialect(dialect) => format!("?dialect={dialect}"),
             Self::Dual(second) => format!("?prefix={DUAL_PREFIX}&dual={second}"),
         }
@@ -125,10 +119,6 @@ fn server(kind: ServerKind, variant: RedisVariant) -> Result<&'static RedisServe
         let setup = match variant {
             RedisVariant::Plain => setup,
             RedisVariant::MinimalAcl => setup.user("locks", "canary", MINIMAL_ACL),
-            RedisVariant::NoLua => {
-                let delete = if kind == ServerKind::Valkey9 { "+delifeq" } else { "+delex" };
-                setup.user("locks", "canary", &format!("{NO_LUA_ACL} {delete}"))
-            }
             RedisVariant::Tls => setup.tls().password("canary"),
             RedisVariant::Dialect(dialect) | RedisVariant::Dual(dialect) => {
                 setup.user("locks", "canary", &format!("{MINIMAL_ACL}{}", dialect_acl(dialect)))
@@ -151,7 +141,7 @@ impl RedisHarness {
         let url = match variant {
             RedisVariant::Plain => format!("{}/{database}", server.url()),
             RedisVariant::MinimalAcl => format!("{}/{database}", server.user_url("locks")),
-            RedisVariant::NoLua | RedisVariant::Dialect(_) | RedisVariant::Dual(_) => {
+            RedisVariant::Dialect(_) | RedisVariant::Dual(_) => {
                 format!("{}/{database}{}", server.user_url("locks"), variant.query())
             }
             RedisVariant::Tls => {

@@ -25,14 +25,7 @@ use crate::sim::redis::{Server, Value, take_request};
 pub struct SimRedisHarness {
     runtime: VirtualRuntime,
     network: Arc<Network>,
-    options: Options,
     clients: [Client; 2],
-}
-
-/// The URL options of the clients.
-#[derive(Clone, Copy)]
-struct Options {
-    lua: bool,
 }
 
 struct Client {
@@ -44,20 +37,10 @@ impl SimRedisHarness {
     /// Creates an empty server.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self::from_options(seed, Options { lua: true })
-    }
-
-    /// Creates an empty server whose clients use no scripts.
-    #[must_use]
-    pub fn without_lua(seed: u64) -> Self {
-        Self::from_options(seed, Options { lua: false })
-    }
-
-    fn from_options(seed: u64, options: Options) -> Self {
         let runtime = VirtualRuntime::new(seed);
         let network = network(&runtime);
-        let clients = [(); 2].map(|()| client(&runtime, &network, options));
-        Self { runtime, network, options, clients }
+        let clients = [(); 2].map(|()| client(&runtime, &network));
+        Self { runtime, network, clients }
     }
 
     /// Returns the server's unexpired keys.
@@ -83,8 +66,8 @@ fn network(runtime: &VirtualRuntime) -> Arc<Network> {
     Arc::new(Network { env: runtime.env(), state: Mutex::default() })
 }
 
-fn client(runtime: &VirtualRuntime, network: &Arc<Network>, options: Options) -> Client {
-    let config = RedisConfig { lua: options.lua, ..RedisConfig::default() };
+fn client(runtime: &VirtualRuntime, network: &Arc<Network>) -> Client {
+    let config = RedisConfig::default();
     let store = redis_on(SimConnector(Arc::clone(network)), &runtime.env(), &config);
     let listener = Arc::<RecordingListener>::default();
     let subscriber: Arc<dyn BackendListener> = Arc::clone(&listener) as _;
@@ -125,7 +108,7 @@ impl StoreHarness for SimRedisHarness {
             client.store = None;
         }
         self.runtime.settle();
-        self.clients = [(); 2].map(|()| client(&self.runtime, &self.network, self.options));
+        self.clients = [(); 2].map(|()| client(&self.runtime, &self.network));
         true
     }
 

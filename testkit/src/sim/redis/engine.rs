@@ -44,9 +44,6 @@ const ALLOCATING_WRITES: &[&str] = &[
 ];
 /// Write commands that are allowed when the server is out of memory.
 const NON_ALLOCATING_WRITES: &[&str] = &[
-    "getdel",
-    "delifeq",
-    "delex",
     "del",
     "unlink",
     "pexpire",

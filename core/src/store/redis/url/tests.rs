@@ -22,10 +22,6 @@ fn parses_every_part() {
     assert_eq!(url.to_string(), "rediss://***@[::1]:7000/3?prefix=a+b%3A&ca=%2Fetc%2Fca.pem");
     let plain = parse("redis://localhost").unwrap();
     assert_eq!((plain.port, plain.database, plain.password), (6379, 0, None));
-    let (without, with) =
-        (parse("redis://h:1?lua=no").unwrap(), parse("redis://h?lua=yes").unwrap());
-    assert_eq!((without.lua, with.lua, plain.lua), (false, true, true));
-    assert_eq!(without.to_string(), "redis://h:1?lua=no");
     assert_eq!(parse("redis://:pw@h").unwrap().password.as_deref(), Some("pw"));
 }
 
@@ -74,9 +70,7 @@ fn errors_name_the_invalid_part() {
         ("redis://h?prefix={app}:", "brace"),
         ("redis://h?keyPrefix=app:&dialect=redis-semaphore", "prefix=app:mutex:"),
         ("redis://h?keyPrefix=app:&dual=plain", "prefix=app:mutex:"),
-        ("redis://h?lua=off", "yes or no"),
-        ("redis://h?lua=no&dialect=pottery", "need scripts"),
-        ("redis://h?prefix=x&dual=pottery&lua=no", "need scripts"),
+        ("redis://h?lua=no", "unknown parameter"),
         ("redis://h#x", "'#'"),
         ("redis://a:1,b:2", "redis+cluster://"),
         ("redis://h/1?db=2", "two databases"),
@@ -87,7 +81,6 @@ fn errors_name_the_invalid_part() {
         ("rediss://h?ssl_keyfile=/k", "ssl_certfile"),
         ("redis://h?protocol=4", "2 or 3"),
         ("redis://h?wait_replicas=1&wait_timeout_ms=0", "wait_timeout_ms"),
-        ("redis://h?wait_replicas=1&lua=no", "need scripts"),
         ("redis://h?sentinel_password=x", "redis+sentinel://"),
         ("redis://h?address_map=a:1=b:2", "redis+cluster://"),
         ("redis+cluster://h?address_map=a:1", "HOST:PORT=HOST:PORT"),

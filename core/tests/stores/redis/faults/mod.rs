@@ -20,7 +20,6 @@ mod partition;
 mod recipes;
 mod restart;
 mod script_flush;
-mod scriptless;
 mod secrets;
 mod starvation;
 mod tickets;
@@ -39,8 +38,6 @@ use fixture::{Fixture, Layout, Test};
 const REDIS: &[ServerKind] = &[ServerKind::Redis];
 const REDIS_AND_VALKEY: &[ServerKind] = &ServerKind::ALL;
 const WITH_REDIS_6: &[ServerKind] = &[ServerKind::Redis, ServerKind::Valkey, ServerKind::Redis6];
-/// Servers with conditional `SET` and delete commands.
-const WITH_CONDITIONAL_WRITES: &[ServerKind] = &[ServerKind::Redis8, ServerKind::Valkey9];
 
 /// Each suite's name, its tests, and the servers that they run on.
 const SUITES: &[(&str, &[Test], &[ServerKind])] = &[
@@ -48,7 +45,7 @@ const SUITES: &[(&str, &[Test], &[ServerKind])] = &[
     ("high_latency", high_latency::TESTS, REDIS),
     ("starvation", starvation::TESTS, REDIS),
     ("lost_replies", lost_replies::TESTS, REDIS_AND_VALKEY),
-    ("unsupported_servers", unsupported_servers::TESTS, REDIS_AND_VALKEY),
+    ("unsupported_servers", unsupported_servers::TESTS, WITH_REDIS_6),
     ("delayed_requests", delayed_requests::TESTS, REDIS_AND_VALKEY),
     ("lost_notifications", lost_notifications::TESTS, REDIS),
     ("tickets", tickets::TESTS, REDIS),
@@ -65,8 +62,6 @@ const SUITES: &[(&str, &[Test], &[ServerKind])] = &[
     ("histories", histories::TESTS, REDIS_AND_VALKEY),
     ("secrets", secrets::TESTS, REDIS),
     ("acl", acl::TESTS, WITH_REDIS_6),
-    ("scriptless", scriptless::TESTS, WITH_CONDITIONAL_WRITES),
-    ("scriptless", scriptless::OLD_SERVER_TESTS, REDIS_AND_VALKEY),
 ];
 
 /// Dual layouts, which also write another library's keys. They are tested with the faults that can

@@ -17,7 +17,23 @@ pub(super) const TESTS: &[Test] = &[
         setup: |setup| setup.tls().line("tls-auth-clients yes"),
         body: missing_client_certificate_is_reported,
     },
+    Test {
+        name: "acl_without_scripts_is_reported",
+        setup: |setup| setup.line("user default on nopass ~* &* +@all -@scripting"),
+        body: missing_scripts_are_reported,
+    },
+    Test {
+        name: "removed_script_commands_are_reported",
+        setup: |setup| setup.line(r#"rename-command EVAL """#).line(r#"rename-command EVALSHA """#),
+        body: missing_scripts_are_reported,
+    },
 ];
+
+/// The acquire has no time limit, so it would hang if the error were retried.
+fn missing_scripts_are_reported(fixture: &Fixture<'_>) {
+    let error = fixture.other.lock("a").acquire_blocking().expect_err("no script can run");
+    assert!(error.message().contains("must allow EVAL and EVALSHA"), "{error}");
+}
 
 /// A node that owns all slots could serve single locks, but not a multi-lock across slots.
 fn cluster_node_is_rejected(fixture: &Fixture<'_>) {

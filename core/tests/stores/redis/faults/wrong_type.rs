@@ -74,7 +74,7 @@ fn force_release_keeps_application_data(fixture: &Fixture<'_>) {
 /// Another library's lock and an application's string look the same.
 fn force_release_of_foreign_key_needs_option(fixture: &Fixture<'_>) {
     let dual = "?prefix=new:&dual=plain";
-    for (query, name) in [("", "plain"), ("", "once-shared"), (dual, "dual"), ("?lua=no", "no-lua")]
+    for (query, name) in [("", "plain"), ("", "once-shared"), (dual, "dual")]
     {
         let client = connect(&(fixture.server.url() + query));
         if name == "once-shared" {
@@ -97,9 +97,9 @@ fn force_release_of_foreign_key_needs_option(fixture: &Fixture<'_>) {
 /// A name cannot start with the reserved `leasehold:`, but a prefix and a name together could.
 fn internal_keys_cannot_be_locked(fixture: &Fixture<'_>) {
     let state = fixture.keys("victim").state;
-    for (split, options) in [(0, ""), (5, ""), (10, ""), (10, "&lua=no")] {
+    for split in [0, 5, 10] {
         let (prefix, name) = state.split_at(split);
-        let url = format!("{}?prefix={prefix}{options}", fixture.server.url());
+        let url = format!("{}?prefix={prefix}", fixture.server.url());
         let error = connect(&url).lock(name).acquire_blocking().expect_err(name);
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");
     }

@@ -18,9 +18,6 @@ pub(super) static COMMANDS: &[Command] = &[
     Command { name: "incr", arity: 2, handler: incr },
     Command { name: "incrby", arity: 3, handler: incrby },
     Command { name: "strlen", arity: 2, handler: strlen },
-    Command { name: "getdel", arity: 2, handler: getdel },
-    Command { name: "delifeq", arity: 3, handler: delifeq },
-    Command { name: "delex", arity: -2, handler: delex },
 ];
 
 fn get(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
@@ -34,8 +31,6 @@ struct SetOptions {
     xx: bool,
     get: bool,
     keep_ttl: bool,
-    /// The value that IFEQ requires.
-    equal: Option<Vec<u8>>,
     /// Milliseconds per unit, whether the time is relative to now, and the number of units.
     expiry: Option<(i64, bool, i64)>,
 }
@@ -46,11 +41,8 @@ fn parse_set_options(args: &[Vec<u8>]) -> Result<SetOptions, Reply> {
     let mut expiry: Option<(i64, bool, &Vec<u8>)> = None;
     while let Some(arg) = rest.next() {
         match arg.to_ascii_uppercase().as_slice() {
-            b"NX" if !options.xx && options.equal.is_none() => options.nx = true,
-            b"XX" if !options.nx && options.equal.is_none() => options.xx = true,
-            b"IFEQ" if !options.xx && !options.nx => {
-                options.equal = Some(rest.next().ok_or_else(syntax_error)?.clone());
-            }
+            b"NX" if !options.xx => options.nx = true,
+            b"XX" if !options.nx => options.xx = true,
             b"GET" => options.get = true,
             b"KEEPTTL" if expiry.is_none() => options.keep_ttl = true,
             unit @ (b"EX" | b"PX" | b"EXAT" | b"PXAT") if expiry.is_none() && !options.keep_ttl => {
@@ -83,11 +75,6 @@ fn set(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     let expires_ms = options.expiry.map(|expiry| expiry_time(engine, expiry, "set")).transpose()?;
     let old = if options.get { Some(engine.db.string(key, now)?.cloned()) } else { None };
     let old = old.map(|old| old.map_or(Reply::Null, Reply::Bulk));
-    if let Some(equal) = &options.equal
-        && engine.db.string(key, now)?.as_deref() != Some(equal)
-    {
-        return Ok(old.unwrap_or(Reply::Null));
-    }
     let existing = engine.db.get(key, now).map(|entry| entry.expires_ms);
     if (options.nx && existing.is_some()) || (options.xx && existing.is_none()) {
         return Ok(old.unwrap_or(Reply::Null));
@@ -176,31 +163,3 @@ fn strlen(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     Ok(super::super::engine::count(engine.db.string(&args[1], now)?.map_or(0, |text| text.len())))
 }
 
-fn getdel(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let old = get(engine, args)?;
-    let now = engine.now_ms();
-    engine.db.remove(&args[1], now);
-    Ok(old)
-}
-
-/// DELIFEQ, from Valkey 9 (valkey.io/commands/delifeq).
-fn delifeq(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = engine.now_ms();
-    let equal = engine.db.string(&args[1], now)?.as_deref() == Some(&args[2]);
-    if equal {
-        engine.db.remove(&args[1], now);
-    }
-    Ok(Reply::Int(i64::from(equal)))
-}
-
-/// DELEX, from Redis 8.4 (redis.io/commands/delex). Only the IFEQ form is implemented.
-fn delex(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    match &args[2..] {
-        [arg, _] if arg.eq_ignore_ascii_case(b"IFEQ") => {
-            let wrong_type = "ERR Key should be of string type if conditions are specified";
-            delifeq(engine, &[args[0].clone(), args[1].clone(), args[3].clone()])
-                .map_err(|_| Reply::error(wrong_type))
-        }
-        _ => Err(syntax_error()),
-    }
-}

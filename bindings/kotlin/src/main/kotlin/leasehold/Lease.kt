@@ -56,7 +56,7 @@ public open class Lease internal constructor(
      * A number that increases with every grant of the lock, up to 2^53 - 1. Only [upgrade] changes it. Do not use the token
      * of permits for writes.
      *
-     * @throws UnsupportedException if the lease is a read lease, [is degraded][isDegraded], or is from Redis with `lua=no`.
+     * @throws UnsupportedException if the lease is a read lease, [is degraded][isDegraded], or is from ShedLock's table.
      */
     public val fencingToken: Long get() = mapFailure(name) { native.fencingToken() }
 

@@ -1,7 +1,5 @@
 package leasehold
 
-import java.io.File
-import java.net.ServerSocket
 import java.time.Duration as JavaDuration
 import kotlin.test.assertContentEquals
 import kotlin.test.assertEquals
@@ -66,25 +64,6 @@ internal class OptionsTest {
         first.release()
         assertTrue(second.await().isHeld)
         manager.close()
-    }
-
-    @Test
-    fun `reading the fencing token fails on a store that has none`(): Unit = runBlocking {
-        val program = File("${System.getenv("LEASEHOLD_SERVERS")}/valkey9/bin/valkey-server")
-        assumeAvailable("valkey9", runCatching { check(program.exists()) { "$program is missing: make servers" } })
-        val port = ServerSocket(0).use { it.localPort }
-        val server = ProcessBuilder("$program", "--bind", "127.0.0.1", "--port", "$port", "--dir", "${tempDir()}").start()
-        try {
-            check(server.inputReader().lineSequence().any { "Ready to accept" in it }) { "the server did not start" }
-            val client = Leasehold.connect("redis://127.0.0.1:$port?lua=no")
-            client.withLock("a") { lease ->
-                assertFailsWith<UnsupportedException> { lease.fencingToken }
-                assertFalse("token" in "$lease")
-            }
-            client.close()
-        } finally {
-            server.destroyForcibly()
-        }
     }
 
     @Test
