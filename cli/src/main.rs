@@ -1,5 +1,6 @@
 //! The `leasehold` command: runs programs under locks, and inspects and releases locks.
 
+mod advisor;
 mod cli;
 mod columns;
 mod commands;

@@ -17,7 +17,6 @@ import "./checked-methods.js";
 
 export { AdaptiveTtl } from "./adaptive-ttl.js";
 export type { AdaptiveLock, AdaptiveLockOptions } from "./adaptive-ttl.js";
-export { type Requirements, advise } from "./advisor.js";
 export { Batcher, type BatcherOptions } from "./batcher.js";
 export { Cache, type CacheLoader, type CacheOptions } from "./cache.js";
 export type {
@@ -82,9 +81,6 @@ export { Owner } from "./owner.js";
 export { type MetricsRegistry, registerMetrics } from "./prom-client.js";
 export { type DecideOptions, RateLimiter, type RateLimiterOptions } from "./rate-limiter.js";
 export type {
-  Advice,
-  AdviceConflict,
-  AdviceItem,
   ClientInfo,
   DeadlockStats,
   Distribution,

@@ -172,11 +172,6 @@ export function acquireAdaptive(fields: { lock: LockSpec }): Acquisition {
   return { kind: "Acquisition", name: "AcquireAdaptive", json: JSON.stringify(fields) };
 }
 
-/** Recommends a store and its settings. It needs no client, and does no I/O. */
-export function advise(fields: { compliance: readonly string[]; concurrency?: number | undefined; consistency?: string | undefined; cost?: string | undefined; criticality?: string | undefined; failure_tolerance?: string | undefined; geography?: string | undefined; holders?: number | undefined; latency?: string | undefined; read_mostly?: boolean | undefined }): Request<records.Advice> {
-  return { kind: "Request", name: "Advise", json: JSON.stringify(fields), convert: (v, _bytes) => toAdvice(v, _bytes) };
-}
-
 /**
  * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
  * events are buffered, `ready` finishes immediately.
@@ -811,34 +806,6 @@ export function lose(fields: { name: string }): Request<boolean> {
 /** Starts or ends an outage of a test store. */
 export function setOutage(fields: { outage: boolean }): Request<void> {
   return { kind: "Request", name: "SetOutage", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
-}
-
-export function toAdvice(v: any, _bytes: Uint8Array): records.Advice {
-  return {
-    store: toAdviceItem(v.store, _bytes),
-    lockType: toAdviceItem(v.lock_type, _bytes),
-    ttl: toAdviceItem(v.ttl, _bytes),
-    deployment: v.deployment.map((x: any) => toAdviceItem(x, _bytes)),
-    monitoring: v.monitoring.map((x: any) => toAdviceItem(x, _bytes)),
-    security: v.security.map((x: any) => toAdviceItem(x, _bytes)),
-    conflicts: v.conflicts.map((x: any) => toAdviceConflict(x, _bytes)),
-    config: v.config,
-    text: v.text,
-  };
-}
-
-export function toAdviceConflict(v: any, _bytes: Uint8Array): records.AdviceConflict {
-  return {
-    requirements: v.requirements.map((x: any) => x),
-    explanation: v.explanation,
-  };
-}
-
-export function toAdviceItem(v: any, _bytes: Uint8Array): records.AdviceItem {
-  return {
-    choice: v.choice,
-    reason: v.reason,
-  };
 }
 
 export function toAuditAction(v: any, _bytes: Uint8Array): records.AuditAction {

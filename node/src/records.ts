@@ -3,44 +3,6 @@
 
 import type { LockError } from "./errors.js";
 
-/** A recommended store and its settings. */
-export interface Advice {
-  /** The store: `sqlite`, `postgres`, `redis` or `etcd`. */
-  readonly store: AdviceItem;
-  /** The lock type: `exclusive`, `rwlock` or `semaphore`. */
-  readonly lockType: AdviceItem;
-  /** The ttl, such as `30s`. */
-  readonly ttl: AdviceItem;
-  /** The servers to run, and their settings. */
-  readonly deployment: readonly AdviceItem[];
-  /** What to monitor. */
-  readonly monitoring: readonly AdviceItem[];
-  /** How to secure the store. */
-  readonly security: readonly AdviceItem[];
-  /** The requirements that cannot be met together. */
-  readonly conflicts: readonly AdviceConflict[];
-  /** A manager configuration in TOML. Its host names and paths are placeholders. */
-  readonly config: string;
-  /** All of the advice, as `leasehold advise` prints it. */
-  readonly text: string;
-}
-
-/** Requirements that contradict each other. */
-export interface AdviceConflict {
-  /** The names of the requirements, such as `failure_tolerance`. */
-  readonly requirements: readonly string[];
-  /** Why they conflict, and what the advice does about it. */
-  readonly explanation: string;
-}
-
-/** One recommendation. */
-export interface AdviceItem {
-  /** What to use or do. */
-  readonly choice: string;
-  /** Why. */
-  readonly reason: string;
-}
-
 /** An administrative action on another holder's lease. */
 export type AuditAction =
   /** The lease is ended without its holder's cooperation. */

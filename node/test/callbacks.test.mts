@@ -11,7 +11,6 @@ import {
   LoadFailedError,
   Manager,
   PermanentFailure,
-  advise,
   connect,
 } from "leasehold";
 import type { Codec, Job, Tick } from "leasehold";
@@ -227,13 +226,6 @@ test("a result that cannot be encoded fails its step, and a failed saga can be r
   const { state, lastError } = await saga.run("x", null);
   assert.deepEqual([state, lastError, actions], ["failed", "PermanentFailure: closed", 1]);
   assert.equal((await saga.retry("x")).state, "compensated");
-});
-
-test("the advisor's configuration loads", async () => {
-  const advice = advise({ consistency: "strong", failureTolerance: "zero-downtime" });
-  assert.ok(advice.conflicts.some((it) => it.requirements.includes("failure_tolerance")));
-  await Manager.fromToml(advise({ concurrency: 50_000 }).config).close();
-  assert.throws(() => advise({ cost: "free" as "low" }), InvalidInputError);
 });
 
 test("a manager spreads names over shards", async () => {

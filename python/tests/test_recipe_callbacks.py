@@ -430,13 +430,6 @@ def test_a_denied_decision_is_false(client: Client) -> None:
     assert not asyncio.run(limiter.try_acquire_async())
 
 
-def test_advise() -> None:
-    advice = leasehold.advise(geography="single-host", holders=3)
-    assert (advice.store.choice, advice.lock_type.choice) == ("sqlite", "semaphore")
-    with pytest.raises(leasehold.InvalidInput, match="cheap"):
-        leasehold.advise(cost="cheap")  # type: ignore[arg-type]
-
-
 def test_callers_of_one_client_share_a_failed_load(client: Client) -> None:
     cache = client.cache("pages", ttl=600)
 

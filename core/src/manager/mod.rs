@@ -1,7 +1,6 @@
 //! Configuration-driven locks. One configuration maps each lock name to a store, a lock type and
 //! options.
 
-pub mod advisor;
 mod config;
 mod health;
 mod lock_config;

@@ -13,7 +13,6 @@ A duration is a number of seconds, a ``datetime.timedelta``, or text such as ``"
 from leasehold import _native, fencing
 from leasehold._client_base import AuditSink
 from leasehold.adaptive_ttl import AdaptiveLock, AdaptiveTtl
-from leasehold.advisor import advise
 from leasehold.batcher import Batcher
 from leasehold.cache import Cache
 from leasehold.client import Client, connect
@@ -47,9 +46,6 @@ from leasehold.manager import Manager
 from leasehold.multi_lock import AcquireResults, MultiLease, MultiLock, TryAcquireEach
 from leasehold.rate_limiter import RateDecision, RateLimiter
 from leasehold.records import (
-    Advice,
-    AdviceConflict,
-    AdviceItem,
     AuditAction,
     AuditEvent,
     AuditOutcome,
@@ -106,9 +102,6 @@ __all__ = [
     "AcquireResults",
     "AdaptiveLock",
     "AdaptiveTtl",
-    "Advice",
-    "AdviceConflict",
-    "AdviceItem",
     "AuditAction",
     "AuditEvent",
     "AuditOutcome",
@@ -198,7 +191,6 @@ __all__ = [
     "TtlEstimate",
     "Unsupported",
     "WaiterInfo",
-    "advise",
     "connect",
     "fencing",
 ]

@@ -207,11 +207,6 @@ def acquire_adaptive(*, lock: LockSpec) -> Acquisition:
     return Acquisition("AcquireAdaptive", {"lock": lock})
 
 
-def advise(*, compliance: Sequence[str], concurrency: int | None = None, consistency: str | None = None, cost: str | None = None, criticality: str | None = None, failure_tolerance: str | None = None, geography: str | None = None, holders: int | None = None, latency: str | None = None, read_mostly: bool | None = None) -> Request[records.Advice]:
-    """Recommends a store and its settings. It needs no client, and does no I/O."""
-    return Request("Advise", {"compliance": compliance, "concurrency": concurrency, "consistency": consistency, "cost": cost, "criticality": criticality, "failure_tolerance": failure_tolerance, "geography": geography, "holders": holders, "latency": latency, "read_mostly": read_mostly}, lambda v, b: _advice(v, b))
-
-
 def audit_events() -> Topic[records.AuditEvent]:
     """The audit events of a client or manager that was opened with `audit_events`. It never ends. While
     events are buffered, `ready` finishes immediately."""
@@ -814,18 +809,6 @@ def lose(*, name: str) -> Request[bool]:
 def set_outage(*, outage: bool) -> Request[None]:
     """Starts or ends an outage of a test store."""
     return Request("SetOutage", {"outage": outage}, lambda v, b: v)
-
-
-def _advice(v: Any, b: bytes) -> records.Advice:
-    return records.Advice(_advice_item(v["store"], b), _advice_item(v["lock_type"], b), _advice_item(v["ttl"], b), tuple(_advice_item(x, b) for x in v["deployment"]), tuple(_advice_item(x, b) for x in v["monitoring"]), tuple(_advice_item(x, b) for x in v["security"]), tuple(_advice_conflict(x, b) for x in v["conflicts"]), v["config"], v["text"])
-
-
-def _advice_conflict(v: Any, b: bytes) -> records.AdviceConflict:
-    return records.AdviceConflict(tuple(x for x in v["requirements"]), v["explanation"])
-
-
-def _advice_item(v: Any, b: bytes) -> records.AdviceItem:
-    return records.AdviceItem(v["choice"], v["reason"])
 
 
 def _audit_action(v: Any, b: bytes) -> records.AuditAction:

@@ -12,50 +12,6 @@ if TYPE_CHECKING:
     from leasehold.errors import LockError
 
 
-@dataclass(frozen=True, slots=True)
-class Advice:
-    """A recommended store and its settings."""
-
-    #: The store: `sqlite`, `postgres`, `redis` or `etcd`.
-    store: AdviceItem
-    #: The lock type: `exclusive`, `rwlock` or `semaphore`.
-    lock_type: AdviceItem
-    #: The ttl, such as `30s`.
-    ttl: AdviceItem
-    #: The servers to run, and their settings.
-    deployment: tuple[AdviceItem, ...]
-    #: What to monitor.
-    monitoring: tuple[AdviceItem, ...]
-    #: How to secure the store.
-    security: tuple[AdviceItem, ...]
-    #: The requirements that cannot be met together.
-    conflicts: tuple[AdviceConflict, ...]
-    #: A manager configuration in TOML. Its host names and paths are placeholders.
-    config: str
-    #: All of the advice, as `leasehold advise` prints it.
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class AdviceConflict:
-    """Requirements that contradict each other."""
-
-    #: The names of the requirements, such as `failure_tolerance`.
-    requirements: tuple[str, ...]
-    #: Why they conflict, and what the advice does about it.
-    explanation: str
-
-
-@dataclass(frozen=True, slots=True)
-class AdviceItem:
-    """One recommendation."""
-
-    #: What to use or do.
-    choice: str
-    #: Why.
-    reason: str
-
-
 class AuditAction(StrEnum):
     """An administrative action on another holder's lease."""
 

@@ -20,7 +20,6 @@ macro_rules! features {
 }
 
 mod adaptive_ttl;
-mod advisor;
 mod audit;
 mod batcher;
 mod cache;
@@ -49,7 +48,6 @@ mod testing;
 
 features!(
     adaptive_ttl,
-    advisor,
     audit,
     cache,
     batcher,

@@ -183,11 +183,6 @@ enum Messages {
         Acquisition(name: "AcquireAdaptive", json: object(["lock": lock.json]))
     }
 
-    /// Recommends a store and its settings. It needs no client, and does no I/O.
-    static func advise(compliance: [String], concurrency: Int? = nil, consistency: String? = nil, cost: String? = nil, criticality: String? = nil, failureTolerance: String? = nil, geography: String? = nil, holders: Int? = nil, latency: String? = nil, readMostly: Bool? = nil) -> Request<Advice> {
-        Request(name: "Advise", json: object(["compliance": compliance.json, "concurrency": concurrency?.json, "consistency": consistency?.json, "cost": cost?.json, "criticality": criticality?.json, "failure_tolerance": failureTolerance?.json, "geography": geography?.json, "holders": holders?.json, "latency": latency?.json, "read_mostly": readMostly?.json]))
-    }
-
     /// The audit events of a client or manager that was opened with `audit_events`. It never ends. While
     /// events are buffered, `ready` finishes immediately.
     static func auditEvents() -> Topic<AuditEvent> {
@@ -790,37 +785,6 @@ enum Messages {
     /// Starts or ends an outage of a test store.
     static func setOutage(outage: Bool) -> Request<Empty> {
         Request(name: "SetOutage", json: object(["outage": outage.json]))
-    }
-}
-
-extension Advice: Response {
-    init(response: any Decoder) throws {
-        let fields = try Fields(response)
-        store = try fields.decode("store")
-        lockType = try fields.decode("lock_type")
-        ttl = try fields.decode("ttl")
-        deployment = try fields.decode("deployment")
-        monitoring = try fields.decode("monitoring")
-        security = try fields.decode("security")
-        conflicts = try fields.decode("conflicts")
-        config = try fields.decode("config")
-        text = try fields.decode("text")
-    }
-}
-
-extension AdviceConflict: Response {
-    init(response: any Decoder) throws {
-        let fields = try Fields(response)
-        requirements = try fields.decode("requirements")
-        explanation = try fields.decode("explanation")
-    }
-}
-
-extension AdviceItem: Response {
-    init(response: any Decoder) throws {
-        let fields = try Fields(response)
-        choice = try fields.decode("choice")
-        reason = try fields.decode("reason")
     }
 }
 

@@ -2,44 +2,6 @@
 
 import Foundation
 
-/// A recommended store and its settings.
-public struct Advice: Sendable, Hashable {
-    /// The store: `sqlite`, `postgres`, `redis` or `etcd`.
-    public let store: AdviceItem
-    /// The lock type: `exclusive`, `rwlock` or `semaphore`.
-    public let lockType: AdviceItem
-    /// The ttl, such as `30s`.
-    public let ttl: AdviceItem
-    /// The servers to run, and their settings.
-    public let deployment: [AdviceItem]
-    /// What to monitor.
-    public let monitoring: [AdviceItem]
-    /// How to secure the store.
-    public let security: [AdviceItem]
-    /// The requirements that cannot be met together.
-    public let conflicts: [AdviceConflict]
-    /// A manager configuration in TOML. Its host names and paths are placeholders.
-    public let config: String
-    /// All of the advice, as `leasehold advise` prints it.
-    public let text: String
-}
-
-/// Requirements that contradict each other.
-public struct AdviceConflict: Sendable, Hashable {
-    /// The names of the requirements, such as `failure_tolerance`.
-    public let requirements: [String]
-    /// Why they conflict, and what the advice does about it.
-    public let explanation: String
-}
-
-/// One recommendation.
-public struct AdviceItem: Sendable, Hashable {
-    /// What to use or do.
-    public let choice: String
-    /// Why.
-    public let reason: String
-}
-
 /// An administrative action on another holder's lease.
 public enum AuditAction: String, Sendable, CaseIterable {
     /// The lease is ended without its holder's cooperation.

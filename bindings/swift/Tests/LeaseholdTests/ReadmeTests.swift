@@ -83,7 +83,5 @@ final class ReadmeTests: XCTestCase {
 
         let batcher = try client.batcher(size: 100, flushInterval: .milliseconds(2))
         try await batcher.withLock("order:42") { lease in print(lease) }
-
-        print(try advise(consistency: .strong, compliance: [.sox]).text)
     }
 }

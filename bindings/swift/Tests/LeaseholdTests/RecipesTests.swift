@@ -159,14 +159,4 @@ final class RecipesTests: XCTestCase {
         try expect(Set(await manager.list().map(\.store)), ["a", "b"])
         for lease in leases { await lease.release() }
     }
-
-    func testAdviseAcceptsEveryRequirement() throws {
-        XCTAssertEqual(try advise(holders: 3).lockType.choice, "semaphore")
-        XCTAssertFalse(try advise(consistency: .strong, failureTolerance: .zeroDowntime).conflicts.isEmpty)
-        for value in Advice.Consistency.allCases { _ = try advise(consistency: value) }
-        for value in Advice.Criticality.allCases { _ = try advise(criticality: value) }
-        for value in Advice.Geography.allCases { _ = try advise(geography: value) }
-        for value in Advice.FailureTolerance.allCases { _ = try advise(failureTolerance: value) }
-        for value in Advice.Cost.allCases { _ = try advise(compliance: Advice.Compliance.allCases, cost: value) }
-    }
 }

@@ -1,6 +1,5 @@
 //! The lock manager, sharding, release requests and auditing.
 
-mod advisor;
 mod audit;
 mod config;
 mod poll_rate;
@@ -22,7 +21,6 @@ pub(crate) const CASES: &[&[crate::Case]] =
 
 pub(crate) fn tests() -> Vec<Test> {
     let standalone = [
-        advisor::STANDALONE,
         audit::STANDALONE,
         config::STANDALONE,
         poll_rate::STANDALONE,
@@ -31,15 +29,10 @@ pub(crate) fn tests() -> Vec<Test> {
         usage::STANDALONE,
     ];
     let mut tests = suite::standalone("manager", &standalone.concat());
-    tests.extend(suite::tests(
-        Tier::Rest,
-        "manager",
-        &[advisor::SLOW, usage::SLOW].concat(),
-        |case| {
-            case();
-            Ok(Completion::Completed)
-        },
-    ));
+    tests.extend(suite::tests(Tier::Rest, "manager", usage::SLOW, |case| {
+        case();
+        Ok(Completion::Completed)
+    }));
     tests.push(audit::full_device_test());
     tests
 }

@@ -117,4 +117,3 @@ fn each_missing_permission_is_named(server: &RedisServer) {
     assert_findings(&format!("{url}?prefix=app:"), &[NO_INFO]);
     assert_findings(&url, &["error MISSING_PERMISSION: a lock's keys", NO_INFO]);
 }
-

@@ -5,7 +5,7 @@ use leasehold::{ErrorKind, LostReason, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::contract::MINIMAL_ACL;
 use leasehold_testkit::proxy::{Proxy, Selector};
-use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
+use leasehold_testkit::server::RedisServer;
 use leasehold_testkit::suite::{Case, Test};
 use leasehold_testkit::tier::Tier;
 

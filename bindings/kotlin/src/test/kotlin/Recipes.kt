@@ -34,6 +34,5 @@ suspend fun main(): Unit = coroutineScope {
     client.batcher().withLock(client.lock("order:1")) { lease -> println(lease.name) }
 
     // A recommended store, with reasons and a manager configuration.
-    println(Leasehold.advise(Requirements(consistency = "strong", failureTolerance = "zero-downtime")).store.choice)
     client.close()
 }

@@ -74,8 +74,7 @@ fn force_release_keeps_application_data(fixture: &Fixture<'_>) {
 /// Another library's lock and an application's string look the same.
 fn force_release_of_foreign_key_needs_option(fixture: &Fixture<'_>) {
     let dual = "?prefix=new:&dual=plain";
-    for (query, name) in [("", "plain"), ("", "once-shared"), (dual, "dual")]
-    {
+    for (query, name) in [("", "plain"), ("", "once-shared"), (dual, "dual")] {
         let client = connect(&(fixture.server.url() + query));
         if name == "once-shared" {
             let reader = client.rwlock(name).read().acquire_blocking().expect("acquire");

@@ -162,4 +162,3 @@ fn strlen(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     let now = engine.now_ms();
     Ok(super::super::engine::count(engine.db.string(&args[1], now)?.map_or(0, |text| text.len())))
 }
-

@@ -77,16 +77,6 @@ public object Leasehold {
         Log.forwardCoreEvents()
         return rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
     }
-
-    /**
-     * Recommends a store and its settings, with reasons and a manager configuration. It does no I/O.
-     *
-     *     println(Leasehold.advise(Requirements(consistency = "strong", concurrency = 500)).text)
-     *
-     * @throws InvalidInputException if a requirement has an unknown value.
-     */
-    @JvmStatic
-    public fun advise(requirements: Requirements): Advice = rootHandle.callLocal(requirements.toRequest())
 }
 
 /** Returns the options for a new client or manager, and makes sure that its log events are forwarded. */

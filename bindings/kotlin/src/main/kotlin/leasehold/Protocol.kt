@@ -205,10 +205,6 @@ internal object Protocol {
     fun acquireAdaptive(lock: LockSpec): Acquisition =
         Acquisition("AcquireAdaptive", writeJson(jsonObjectOf("lock" to lock.toJson())))
 
-    /** Recommends a store and its settings. It needs no client, and does no I/O. */
-    fun advise(compliance: List<String>, concurrency: Int? = null, consistency: String? = null, cost: String? = null, criticality: String? = null, failureTolerance: String? = null, geography: String? = null, holders: Int? = null, latency: String? = null, readMostly: Boolean? = null): Request<Advice> =
-        Request("Advise", writeJson(jsonObjectOf("compliance" to compliance, "concurrency" to concurrency, "consistency" to consistency, "cost" to cost, "criticality" to criticality, "failure_tolerance" to failureTolerance, "geography" to geography, "holders" to holders, "latency" to latency, "read_mostly" to readMostly))) { v -> toAdvice(v) }
-
     /**
      * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
      * events are buffered, `ready` finishes immediately.
@@ -728,28 +724,6 @@ internal object Protocol {
     fun setOutage(outage: Boolean): Request<Unit> =
         Request("SetOutage", writeJson(jsonObjectOf("outage" to outage))) {}
 }
-
-private fun ByteArray.toAdvice(v: Any?): Advice = Advice(
-    toAdviceItem(v.field("store")),
-    toAdviceItem(v.field("lock_type")),
-    toAdviceItem(v.field("ttl")),
-    (v.field("deployment") as List<*>).map { toAdviceItem(it) },
-    (v.field("monitoring") as List<*>).map { toAdviceItem(it) },
-    (v.field("security") as List<*>).map { toAdviceItem(it) },
-    (v.field("conflicts") as List<*>).map { toAdviceConflict(it) },
-    v.field("config") as String,
-    v.field("text") as String,
-)
-
-private fun ByteArray.toAdviceConflict(v: Any?): AdviceConflict = AdviceConflict(
-    (v.field("requirements") as List<*>).map { it as String },
-    v.field("explanation") as String,
-)
-
-private fun ByteArray.toAdviceItem(v: Any?): AdviceItem = AdviceItem(
-    v.field("choice") as String,
-    v.field("reason") as String,
-)
 
 private fun ByteArray.toAuditAction(v: Any?): AuditAction = AuditAction.valueOf((v as String).uppercase())
 

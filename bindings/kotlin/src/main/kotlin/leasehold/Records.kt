@@ -4,44 +4,6 @@ package leasehold
 import java.time.Duration
 import java.time.Instant
 
-/** A recommended store and its settings. */
-public data class Advice(
-    /** The store: `sqlite`, `postgres`, `redis` or `etcd`. */
-    val store: AdviceItem,
-    /** The lock type: `exclusive`, `rwlock` or `semaphore`. */
-    val lockType: AdviceItem,
-    /** The ttl, such as `30s`. */
-    val ttl: AdviceItem,
-    /** The servers to run, and their settings. */
-    val deployment: List<AdviceItem>,
-    /** What to monitor. */
-    val monitoring: List<AdviceItem>,
-    /** How to secure the store. */
-    val security: List<AdviceItem>,
-    /** The requirements that cannot be met together. */
-    val conflicts: List<AdviceConflict>,
-    /** A manager configuration in TOML. Its host names and paths are placeholders. */
-    val config: String,
-    /** All of the advice, as `leasehold advise` prints it. */
-    val text: String,
-)
-
-/** Requirements that contradict each other. */
-public data class AdviceConflict(
-    /** The names of the requirements, such as `failure_tolerance`. */
-    val requirements: List<String>,
-    /** Why they conflict, and what the advice does about it. */
-    val explanation: String,
-)
-
-/** One recommendation. */
-public data class AdviceItem(
-    /** What to use or do. */
-    val choice: String,
-    /** Why. */
-    val reason: String,
-)
-
 /** An administrative action on another holder's lease. */
 public enum class AuditAction {
     /** The lease is ended without its holder's cooperation. */

@@ -160,12 +160,6 @@ internal class CallbacksTest {
     }
 
     @Test
-    fun `advice rejects an unknown value`() {
-        val error = assertFailsWith<InvalidInputException> { Leasehold.advise(Requirements(geography = "moon")) }
-        assertContains(error.message.orEmpty(), "moon")
-    }
-
-    @Test
     fun `a manager spreads names over shards`() = Store.MEMORY.test {
         val manager = Manager.fromToml(
             """

@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
+use leasehold::manager::LockType;
+
 use super::{Consistency, Cost, Criticality, FailureTolerance, Geography, Requirements};
-use crate::manager::LockType;
 
 /// Beyond this, an application should be partitioned instead of its locks.
 pub(super) const MAX_SHARDS: u32 = 32;

@@ -7,44 +7,41 @@ use serde::Serialize;
 /// The result of [`advise`](super::advise). It displays as a TOML file: the recommendations and
 /// conflicts as comments, and then the configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Advice {
+pub(crate) struct Advice {
     /// The store: `sqlite`, `postgres`, `redis` or `etcd`.
-    pub store: Recommendation,
+    pub(super) store: Recommendation,
     /// The lock type: `exclusive`, `rwlock` or `semaphore`.
-    pub lock_type: Recommendation,
+    pub(super) lock_type: Recommendation,
     /// The ttl, such as `30s`.
-    pub ttl: Recommendation,
+    pub(super) ttl: Recommendation,
     /// The servers to run, and their settings.
-    pub deployment: Vec<Recommendation>,
+    pub(super) deployment: Vec<Recommendation>,
     /// What to monitor.
-    pub monitoring: Vec<Recommendation>,
+    pub(super) monitoring: Vec<Recommendation>,
     /// How to secure the store.
-    pub security: Vec<Recommendation>,
+    pub(super) security: Vec<Recommendation>,
     /// The requirements that cannot be met together.
-    pub conflicts: Vec<Conflict>,
+    pub(super) conflicts: Vec<Conflict>,
     /// A manager configuration in TOML. Its host names and paths are placeholders.
-    pub config: String,
+    pub(super) config: String,
 }
 
 /// One choice, with its reason.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Recommendation {
+pub(crate) struct Recommendation {
     /// What to use or do.
-    pub choice: String,
+    pub(super) choice: String,
     /// Why.
-    pub reason: String,
+    pub(super) reason: String,
 }
 
 /// Requirements that contradict each other.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
-pub struct Conflict {
+pub(crate) struct Conflict {
     /// The names of the fields in [`Requirements`](super::Requirements).
-    pub requirements: Vec<&'static str>,
+    pub(super) requirements: Vec<&'static str>,
     /// Why they conflict, and what the advice does about it.
-    pub explanation: String,
+    pub(super) explanation: String,
 }
 
 impl fmt::Display for Advice {

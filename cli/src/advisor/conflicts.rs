@@ -78,9 +78,9 @@ fn latency(plan: &Plan<'_>) -> Option<Conflict> {
 }
 
 fn cost(plan: &Plan<'_>) -> Option<Conflict> {
-    let budget = match plan.needs.cost {
-        Cost::Low => 1,
-        Cost::Medium => 9,
+    let (level, budget) = match plan.needs.cost {
+        Cost::Low => ("low", 1),
+        Cost::Medium => ("medium", 9),
         Cost::High => return None,
     };
     let servers = Some(plan.servers() * plan.shards).filter(|servers| *servers > budget)?;
@@ -93,9 +93,8 @@ fn cost(plan: &Plan<'_>) -> Option<Conflict> {
     Some(Conflict {
         requirements: causes.into_iter().filter(|it| it.0).map(|it| it.1).collect(),
         explanation: format!(
-            "The other requirements need {servers} servers, but a {} budget allows {budget}. The \
-             advice exceeds the budget.",
-            plan.needs.cost
+            "The other requirements need {servers} servers, but a {level} budget allows {budget}. \
+             The advice exceeds the budget."
         ),
     })
 }

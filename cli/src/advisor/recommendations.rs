@@ -1,8 +1,9 @@
 //! Describes each decision of a plan, with its reason.
 
+use leasehold::manager::LockType;
+
 use super::plan::{Plan, Store};
 use super::{Compliance, Consistency, Criticality, Geography, Recommendation};
-use crate::manager::LockType;
 
 fn because(choice: impl Into<String>, reason: impl Into<String>) -> Recommendation {
     Recommendation { choice: choice.into(), reason: reason.into() }
@@ -36,11 +37,11 @@ pub(super) fn store(plan: &Plan<'_>) -> Recommendation {
 
 pub(super) fn lock_type(plan: &Plan<'_>) -> Recommendation {
     let reason = match plan.kind {
-        LockType::Exclusive => "One caller at a time may use the resource.".to_owned(),
         LockType::RwLock => "Most callers only read, and readers can share the lock.".to_owned(),
         LockType::Semaphore => {
             format!("Up to {} callers may use the resource together.", plan.needs.holders)
         }
+        _ => "One caller at a time may use the resource.".to_owned(),
     };
     because(plan.kind.as_str(), reason)
 }
