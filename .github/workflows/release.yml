@@ -184,10 +184,10 @@ jobs:
         id: auth
       # The token is short-lived, and the test job has compiled the crates.
       - run: |
-          for crate in leasehold leasehold-process leasehold-cli; do
+          while read -r crate; do
             # Inside the workspace, `cargo info` would find the local crate.
             (cd / && cargo info "$crate@${GITHUB_REF_NAME#v}") || cargo publish --locked --no-verify -p "$crate"
-          done
+          done <packaging/crates.txt
         env:
           CARGO_REGISTRY_TOKEN: ${{ steps.auth.outputs.token }}
 

@@ -9,7 +9,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
-use leasehold::Client;
 use leasehold_testkit::server::{
     RedisServer, RedisSetup, ServerKind, SqlKind, SqlServer, ZooKeeperEnsemble, ZooKeeperSetup,
 };
@@ -108,7 +107,7 @@ async fn leasehold(
     waiters: usize,
     duration: Duration,
 ) -> Result<String> {
-    let clients = (0..clients).map(|_| Client::connect(url)).collect::<Result<Vec<_>, _>>()?;
+    let clients = (0..clients).map(|_| leasehold::connect(url)).collect::<Result<Vec<_>, _>>()?;
     for client in &clients {
         client.lock("warm-up").await?.release().await;
     }

@@ -74,7 +74,7 @@ async fn measure(job: &Job<'_>, cycle: impl AsyncFn(&str) -> Result<()>) -> Resu
 async fn leasehold(job: &Job<'_>, metrics: bool) -> Result<f64> {
     let mut options = leasehold::ClientOptions::default();
     options.metrics.enabled = metrics;
-    let client = leasehold::Client::with_options(job.url, options)?;
+    let client = leasehold::connect_with(job.url, options)?;
     measure(job, async |name| {
         client.lock(name).ttl(TTL).acquire().await?.release().await;
         Ok(())

@@ -64,7 +64,7 @@ pub(crate) fn not_held_message(client: &Client, name: &str) -> String {
 }
 
 fn connect(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure> {
-    Ok(Client::with_options(&url(store)?, client_options(audit)?)?)
+    Ok(leasehold::connect_with(&url(store)?, client_options(audit)?)?)
 }
 
 /// Returns the `--store` URL, or the default URL if `store` is `None`.
@@ -88,7 +88,7 @@ pub(crate) fn url(store: Option<&OsStr>) -> Result<String, Failure> {
 
 /// Parses the URL of a store that other processes can use too.
 pub(crate) fn parse_shared(url: &str) -> Result<StoreUrl, Failure> {
-    let url = StoreUrl::parse(url)?;
+    let url = leasehold::parse_url(url)?;
     if url.store() == "memory" {
         let message = format!(
             "the store {url} is private to this process and cannot exclude others: use \

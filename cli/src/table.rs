@@ -151,7 +151,7 @@ pub(crate) fn format_timestamp(time: SystemTime) -> String {
 
 #[cfg(test)]
 mod tests {
-    use leasehold::internal::from_micros;
+    use leasehold::raw::sys::wall_time::from_micros;
     use leasehold::{HolderInfo, Name};
 
     use super::*;

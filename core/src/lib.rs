@@ -7,11 +7,9 @@
 //! ```
 //! use std::time::Duration;
 //!
-//! use leasehold::Client;
-//!
 //! # fn save_invoice(_: u64) {}
 //! # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
-//! let client = Client::connect("memory://")?; // or "redis://localhost"
+//! let client = leasehold::connect("memory://")?; // or "redis://localhost"
 //! let lease = client.lock("invoice:42").wait(Duration::from_secs(5)).await?;
 //! save_invoice(lease.fencing_token()?);
 //! lease.release().await;
@@ -24,7 +22,7 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | connect to a store | [`Client`] |
+//! | connect to a store | [`connect`], which returns a [`Client`] |
 //! | run code under a lock, and cancel it if the lock is lost | [`Lock::with_lock`] |
 //! | hold a lock across functions or tasks | [`Lease`] |
 //! | admit several holders, or take several locks | [`RwLock`], [`Semaphore`], [`MultiLock`] |
@@ -52,53 +50,18 @@
 //! These features and `manager` are on by default, except for `etcd`, whose build needs `protoc`.
 //! The features `opentelemetry` and `zookeeper-tls` are also optional.
 
-mod acquire;
-mod client;
-mod error;
+mod connect;
+mod default_url;
 pub mod fencing;
-#[cfg(any(test, leasehold_fuzz))]
-#[doc(hidden)]
-pub mod fuzz;
 #[doc(hidden)]
 pub mod internal;
-mod lease;
-mod locks;
-mod lost_reason;
 #[cfg(feature = "manager")]
 pub mod manager;
-mod misuse;
-mod name;
-pub mod observability;
-mod options;
-mod outage_policy;
-mod owner;
 pub mod raw;
-pub mod recipes;
-mod redact;
-mod runtime;
-mod store;
-mod sys;
-pub mod testing;
-mod watchdog;
+mod schemes;
+mod stores;
 
-#[cfg(feature = "sqlite")]
-pub use client::default_url;
-pub use client::{Client, ClientOptions};
-pub use error::{Error, ErrorKind, Result};
-pub use lease::{Lease, ReleaseStatus};
-pub use locks::{Lock, MultiLease, MultiLock, RwLock, Semaphore};
-pub use lost_reason::LostReason;
-pub use name::Name;
-pub use options::{LockOptions, WaitTimeout};
-pub use outage_policy::{OnUnavailable, RetryPolicy};
-pub use owner::{ClientInfo, Owner};
-#[cfg(feature = "native")]
-pub use runtime::block_on;
-pub use store::{
-    Capabilities, Credentials, CredentialsProvider, FaultTolerance, Finding, ForceReleaseOptions,
-    ForceReleaseResult, HolderInfo, LockInfo, LockMode, Severity, StoreUrl, SupportedModes,
-    TokenSource, WaiterInfo,
-};
-pub use sys::BoxFuture;
-#[cfg(feature = "native")]
-pub use watchdog::{release_all, shutdown};
+pub use connect::{connect, connect_default, connect_with};
+pub use default_url::default_url;
+pub use leasehold_engine::*;
+pub use schemes::parse_url;

@@ -22,7 +22,7 @@ fn serialize() -> MutexGuard<'static, ()> {
 }
 
 fn client() -> Client {
-    Client::connect("memory://hooks").expect("client is created")
+    leasehold::connect("memory://hooks").expect("client is created")
 }
 
 /// Acquires a lease that expires after `millis` milliseconds.

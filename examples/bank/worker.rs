@@ -17,7 +17,7 @@ pub(crate) const TTL: Duration = Duration::from_secs(1);
 
 /// Serves requests until stdin closes.
 pub(crate) async fn run(url: &str, ledger: &Path) -> Result<()> {
-    let client = Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     let mut ledger = Ledger::open(ledger)?;
     respond(&Response::Ready)?;
     while let Some(line) = read_line()? {

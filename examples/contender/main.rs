@@ -19,7 +19,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [lock, url, directory, id] = &arguments[..] else {
         return Err("usage: demo-contender LOCK URL DIRECTORY ID".into());
     };
-    let client = leasehold::Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     let mut log = Log::open(Path::new(directory), id)?;
     let mut commands = io::stdin().lock().lines();
     while commands.next().transpose()?.as_deref() == Some("take") {

@@ -29,7 +29,7 @@ const TTL: Duration = Duration::from_secs(15);
 
 /// Runs `role` until the process is killed.
 pub(crate) async fn run(role: &str, url: &str) -> Result<(), Box<dyn Error>> {
-    let client = Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     let lock = |name: &str| client.lock(name).ttl(TTL).note(role);
     loop {
         let result = match role {

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use leasehold::raw::{KvStore, Store};
 use leasehold::recipes::AdaptiveTtl;
-use leasehold::{
-    Client, ClientOptions, Error, ErrorKind, Lease, Name, Result, StoreUrl, TokenSource,
-};
+use leasehold::{Client, ClientOptions, Error, ErrorKind, Lease, Name, Result, TokenSource};
 use tokio::time::Instant;
 
 use crate::fault::Fault;
@@ -22,7 +20,7 @@ pub(crate) struct Shard {
 impl Shard {
     pub(crate) fn connect(url: &str) -> Result<Self> {
         let env = leasehold::raw::default_env()?;
-        let store = leasehold::raw::open(&StoreUrl::parse(url)?, &env)?;
+        let store = leasehold::raw::open(&leasehold::parse_url(url)?, &env)?;
         let mut options = ClientOptions::default();
         // Where the store allows it, hand a lock from buyer to buyer within the process.
         options.defaults.fair = store.capabilities().token_source != TokenSource::Clock;

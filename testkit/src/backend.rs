@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use leasehold::StoreUrl;
 use leasehold::internal::redis::{self, Connector, RedisConfig, Standalone, TcpConnector};
 use leasehold::raw::Env;
 use leasehold::raw::queue::QueueBackend;
@@ -39,5 +38,5 @@ pub fn redis_at(url: &str, adjust: impl FnOnce(&mut RedisConfig)) -> Arc<dyn Que
 /// If `url` is not one.
 #[must_use]
 pub fn redis_url(url: &str) -> RedisUrl {
-    StoreUrl::parse(url).expect("a URL").downcast::<RedisUrl>().expect("a Redis URL").clone()
+    leasehold::parse_url(url).expect("a URL").downcast::<RedisUrl>().expect("a Redis URL").clone()
 }

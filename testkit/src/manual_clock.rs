@@ -35,7 +35,7 @@ impl ManualClock {
         let env = Env::new(clock.clone(), random, clock.clone());
         let runtime = Arc::new(Runtime::new(env));
         let options = ClientOptions::default().runtime(runtime);
-        (clock, Client::with_options(url, options).expect("a client"))
+        (clock, leasehold::connect_with(url, options).expect("a client"))
     }
 
     /// Moves the clock forward in one step.

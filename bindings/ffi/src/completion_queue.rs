@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use leasehold::internal::fork_generation;
+use leasehold::raw::sys::fork::generation as fork_generation;
 
 use crate::lock;
 #[cfg(feature = "native")]

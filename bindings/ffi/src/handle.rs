@@ -62,7 +62,7 @@ impl Handle {
         Self(enclosing.chain(self.0.iter().cloned()).collect())
     }
 
-    /// Returns this handle with one more object. With an `Arc<dyn TransportFactory>`, the clients that
+    /// Returns this handle with one more object. With a `CustomTransport`, the clients that
     /// are opened from it reach Redis through that factory.
     #[must_use]
     pub fn with(&self, object: impl Any + Send + Sync) -> Self {

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
-use leasehold::internal::{ForkLocal, Scope};
+use leasehold::internal::Scope;
+use leasehold::raw::sys::fork::ForkLocal;
 use leasehold::{Error, ErrorKind, Result};
 
 use crate::error::inherited;

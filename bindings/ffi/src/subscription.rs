@@ -9,7 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use leasehold::Result;
-use leasehold::internal::{ForkLocal, ForkSafeOnce};
+use leasehold::raw::sys::ForkSafeOnce;
+use leasehold::raw::sys::fork::ForkLocal;
 use tokio::sync::Notify;
 
 use crate::error::inherited;

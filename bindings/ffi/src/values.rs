@@ -39,7 +39,7 @@ pub(crate) struct Timestamp(f64);
 
 impl From<std::time::SystemTime> for Timestamp {
     fn from(time: std::time::SystemTime) -> Self {
-        Self(leasehold::internal::to_micros(time) as f64 / 1e6)
+        Self(leasehold::raw::sys::wall_time::to_micros(time) as f64 / 1e6)
     }
 }
 

@@ -12,7 +12,6 @@ mod transport;
 use std::sync::Arc;
 
 use js_sys::{Function, Object, Reflect, Uint8Array};
-use leasehold::raw::redis::TransportFactory;
 use leasehold_ffi as ffi;
 use send_wrapper::SendWrapper;
 use wasm_bindgen::prelude::*;
@@ -87,8 +86,7 @@ impl Handle {
     /// Returns a handle whose clients reach Redis through the connections of `connector`.
     #[wasm_bindgen(js_name = withConnector)]
     pub fn with_connector(&self, connector: transport::Connector) -> Handle {
-        let factory: Arc<dyn TransportFactory> = Arc::new(transport::Factory::new(connector));
-        Self(self.0.with(factory))
+        Self(self.0.with(leasehold::raw::redis::transport(transport::Factory::new(connector))))
     }
 }
 

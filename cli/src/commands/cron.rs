@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use leasehold::internal::DEFAULT_TTL;
+use leasehold::raw::limits::DEFAULT_TTL;
 use leasehold::recipes::Schedule;
 use leasehold::{Client, LockOptions, block_on};
 

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::internal::DEFAULT_TTL;
+use leasehold::raw::limits::DEFAULT_TTL;
 use leasehold::recipes::LeaderObserver;
 use leasehold::{LockOptions, WaitTimeout};
 

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::internal::{DEFAULT_TTL, MAX_TTL};
+use leasehold::raw::limits::{DEFAULT_TTL, MAX_TTL};
 use leasehold::{LockOptions, WaitTimeout};
 
 use crate::exit::{Exit, Failure, code};

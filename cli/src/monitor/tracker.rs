@@ -9,8 +9,8 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
-use leasehold::internal::from_micros;
 use leasehold::raw::BootTime;
+use leasehold::raw::sys::wall_time::from_micros;
 use leasehold::{HolderInfo, LockInfo, Name};
 
 use super::{Holder, LockState, Waiter};

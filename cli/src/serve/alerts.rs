@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use leasehold::internal::to_micros;
+use leasehold::raw::sys::wall_time::to_micros;
 use reqwest::{Client, Url};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

@@ -45,7 +45,7 @@ impl Fixture {
 
     /// Returns a library client for this fixture's store.
     pub(crate) fn client(&self) -> Client {
-        Client::connect(&self.url()).unwrap()
+        leasehold::connect(&self.url()).unwrap()
     }
 
     /// Builds a `leasehold` command for this store. The command gets its own process group, so that

@@ -19,13 +19,12 @@ pub struct Condition {
 /// As [`Lease::check`] if the lease has ended, and [`Unsupported`](ErrorKind::Unsupported) if it is
 /// from another store.
 pub fn condition(lease: &Lease) -> Result<Condition> {
-    let state = lease.state();
-    let key = state.store().holder_key(state.lease_ref());
+    let key = lease.holder_key();
     lease.check(std::time::Duration::ZERO)?;
-    let key = key.ok_or_else(|| {
+    let (key, create_revision) = key.ok_or_else(|| {
         Error::new(ErrorKind::Unsupported, format!("lock {} is not stored in etcd", lease.name()))
     })?;
-    Ok(Condition { key, create_revision: lease.stored_token() })
+    Ok(Condition { key, create_revision })
 }
 
 /// Returns a comparison that is true only while etcd has `lease`, for use in your own transaction.

@@ -16,7 +16,8 @@ mod validator;
 
 pub use validator::{Fenced, FencingValidator};
 
-use crate::store::queue::rules::MAX_FENCING_TOKEN;
+use leasehold_engine::raw::queue::rules::MAX_FENCING_TOKEN;
+
 use crate::{Error, Result};
 
 /// Returns `fencing_token` if a lock could have issued it.

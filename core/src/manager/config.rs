@@ -8,14 +8,13 @@ use std::fmt;
 use std::ops::Bound;
 
 use derive_setters::Setters;
+use leasehold_engine::raw::quote_truncated;
+use leasehold_engine::raw::url::redacted;
 use serde::Deserialize;
 
 use super::sharding::shard_of;
 use super::{LockConfig, LockType, MetricsConfig, OperationsConfig, RetryConfig};
-use crate::name::quote_truncated;
-use crate::options::LockOptions;
-use crate::store::redacted;
-use crate::{Error, Name, OnUnavailable, Result, StoreUrl};
+use crate::{Error, LockOptions, Name, OnUnavailable, Result};
 
 /// Maps lock names to stores, lock types and options.
 ///
@@ -84,7 +83,7 @@ pub struct Config {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct StoreConfig {
-    /// The store's URL, in the format of [`Client::connect`](crate::Client::connect). In TOML and JSON,
+    /// The store's URL, in the format of [`leasehold::connect`](crate::Client::connect). In TOML and JSON,
     /// `${NAME}` stands for an environment variable, which must be set.
     #[serde(deserialize_with = "super::variables::deserialize_url")]
     pub url: String,
@@ -183,7 +182,7 @@ impl Config {
             ));
         }
         for (name, store) in &self.stores {
-            StoreUrl::parse(&store.url).map_err(|error| {
+            crate::parse_url(&store.url).map_err(|error| {
                 Error::new(
                     error.kind(),
                     format!("store {}: {}", quote_truncated(name), error.message()),
@@ -396,7 +395,7 @@ fn with_location(location: &str, error: &Error) -> Error {
 
 impl fmt::Debug for StoreConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parsed = crate::StoreUrl::parse(&self.url);
+        let parsed = crate::parse_url(&self.url);
         let url = parsed.map_or_else(|_| redacted(&self.url), |url| url.to_string());
         f.debug_struct("StoreConfig").field("url", &url).finish()
     }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
+use leasehold_engine::raw::runtime::timeout_at;
+
 use super::sharding::Shard;
-use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::timeout_at;
-use crate::store::Capabilities;
-use crate::{Client, Error, StoreUrl};
+use crate::{Capabilities, Client, Error, StoreUrl};
 
 /// The result of a health check of one store.
 #[derive(Debug)]

@@ -4,11 +4,11 @@ use std::fmt;
 use std::time::Duration;
 
 use derive_setters::Setters;
+use leasehold_engine::internal::{duration_from_secs, parse_duration};
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::OnUnavailable;
-use crate::options::{LockOptions, WaitTimeout, duration_from_secs, parse_duration};
+use crate::{LockOptions, OnUnavailable, WaitTimeout};
 
 /// The type of lock that a name refers to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Deserialize)]
@@ -98,20 +98,19 @@ impl LockConfig {
 
     /// Returns the lock options for these settings, with unset fields taken from `base`.
     pub(super) fn options(&self, base: &LockOptions) -> LockOptions {
-        LockOptions {
-            ttl: self.ttl.unwrap_or(base.ttl),
-            wait: self.wait.unwrap_or(base.wait),
-            renew: self.renew.unwrap_or(base.renew),
-            max_hold: self.max_hold.or(base.max_hold),
-            min_hold: self.min_hold.unwrap_or(base.min_hold),
-            owner: base.owner,
-            note: self.note.clone().unwrap_or_else(|| base.note.clone()),
-            priority: self.priority.unwrap_or(base.priority),
-            deadlock_priority: self.deadlock_priority.or(base.deadlock_priority),
-            max_queue: self.max_queue.unwrap_or(base.max_queue),
-            fair: self.fair.unwrap_or(base.fair),
-            on_unavailable: self.on_unavailable.unwrap_or(base.on_unavailable),
-        }
+        let mut options = base.clone();
+        options.ttl = self.ttl.unwrap_or(base.ttl);
+        options.wait = self.wait.unwrap_or(base.wait);
+        options.renew = self.renew.unwrap_or(base.renew);
+        options.max_hold = self.max_hold.or(base.max_hold);
+        options.min_hold = self.min_hold.unwrap_or(base.min_hold);
+        options.note = self.note.clone().unwrap_or_else(|| base.note.clone());
+        options.priority = self.priority.unwrap_or(base.priority);
+        options.deadlock_priority = self.deadlock_priority.or(base.deadlock_priority);
+        options.max_queue = self.max_queue.unwrap_or(base.max_queue);
+        options.fair = self.fair.unwrap_or(base.fair);
+        options.on_unavailable = self.on_unavailable.unwrap_or(base.on_unavailable);
+        options
     }
 }
 

@@ -11,19 +11,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use leasehold_engine::internal::{AuditTarget, LazyMonitor, LockUsage, UsageRegistry};
+use leasehold_engine::raw::sys::ForkSafeOnce;
 
 use super::config::Route;
 use super::health::health_of;
 use super::sharding::{self, Shard};
 use super::{Config, LockType, StoreHealth};
-use crate::lease::{LockUsage, UsageRegistry};
-use crate::observability::{AuditAction, AuditTarget, Events, LazyMonitor, Metrics, Stats};
+use crate::observability::{AuditAction, Events, Metrics, Stats};
 use crate::recipes::{JobInfo, RequestReleaseOptions, RequestReleaseResult, SagaInfo};
-use crate::store::{ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo};
-use crate::sys::ForkSafeOnce;
 use crate::{
-    Client, ClientInfo, ClientOptions, Error, ErrorKind, Lock, LockOptions, Name, Result, RwLock,
-    Semaphore,
+    Client, ClientInfo, ClientOptions, Error, ErrorKind, ForceReleaseOptions, ForceReleaseResult,
+    HolderInfo, Lock, LockInfo, LockOptions, Name, Result, RwLock, Semaphore,
 };
 
 /// Creates locks by name, with the stores, types and options of a [`Config`].
@@ -117,8 +116,8 @@ impl Manager {
         options.metrics = config.metrics.options(options.metrics);
         let (base, monitor) = (options.defaults.clone(), options.new_monitor()?);
         let clients = config.stores.iter().map(|(name, store)| {
-            let monitor = Some(Arc::clone(&monitor));
-            Ok((name.clone(), Client::with_monitor(&store.url, options.clone(), monitor)?))
+            let url = crate::parse_url(&store.url)?;
+            Ok((name.clone(), Client::with_monitor(url, options.clone(), Arc::clone(&monitor))?))
         });
         let clients = clients.collect::<Result<_>>()?;
         let shards = config.shards.values().flat_map(|it| Shard::group(it, &clients)).collect();
@@ -335,28 +334,30 @@ impl Manager {
     ) -> Result<RevokeResult> {
         let name = Name::from_caller(name)?;
         let store = self.store_of(name.as_str())?;
-        let reason = ForceReleaseOptions {
-            fencing_token: request.fencing_token,
-            ..ForceReleaseOptions::because(&request.reason)
-        };
+        let mut reason = ForceReleaseOptions::because(&request.reason);
+        reason.fencing_token = request.fencing_token;
         self.check_force_release_allowed(self.client(store)?, &name, &reason)?;
         let client = self.verified(store).await?;
         let (fencing_token, client_info, others) =
             match client.request_release(name.as_str(), request).await? {
                 RequestReleaseResult::NotHeld => return Ok(RevokeResult::NotHeld),
-                RequestReleaseResult::Released { fencing_token, client_info } => {
+                RequestReleaseResult::Released { fencing_token, client_info, .. } => {
                     return Ok(RevokeResult::Released { fencing_token, client_info });
                 }
-                RequestReleaseResult::StillHeld { fencing_token, client_info, others } => {
+                RequestReleaseResult::StillHeld { fencing_token, client_info, others, .. } => {
                     (fencing_token, client_info, others)
+                }
+                other => {
+                    let message = format!("unexpected result of a release request: {other:?}");
+                    return Err(Error::new(ErrorKind::Internal, message));
                 }
             };
         let mut revoked = None;
         // Readers that no writer has preceded have the epoch 0.
         for target in [fencing_token.unwrap_or(0)].into_iter().chain(others) {
             // Specify the token, so that a later holder is not affected.
-            let reason = ForceReleaseOptions { fencing_token: Some(target), ..reason.clone() };
-            if let ForceReleaseResult::Released { fencing_token, client_info } =
+            let reason = reason.clone().fencing_token(target);
+            if let ForceReleaseResult::Released { fencing_token, client_info, .. } =
                 client.force_release(name.as_str(), &reason).await?
             {
                 revoked =
@@ -460,7 +461,7 @@ impl Manager {
     /// `timeout`. Running work may use all stores until it has finished. See [`Client::close`].
     pub async fn close(&self, timeout: Duration) -> bool {
         let clients: Vec<_> = self.shared.clients.values().collect();
-        let done = crate::client::close_together(&clients, timeout).await;
+        let done = leasehold_engine::internal::close_together(&clients, timeout).await;
         self.shared.monitor.close();
         done
     }

@@ -30,11 +30,11 @@ impl MetricsConfig {
     /// Returns the options for these settings, with unset fields taken from `base`.
     #[must_use]
     pub fn options(&self, base: MetricsOptions) -> MetricsOptions {
-        MetricsOptions {
-            enabled: self.enabled.unwrap_or(base.enabled),
-            groups: self.groups.clone().unwrap_or(base.groups),
-            labels: self.labels.clone().unwrap_or(base.labels),
-            report_interval: self.report_interval.or(base.report_interval),
-        }
+        let mut options = base.clone();
+        options.enabled = self.enabled.unwrap_or(base.enabled);
+        options.groups = self.groups.clone().unwrap_or(base.groups);
+        options.labels = self.labels.clone().unwrap_or(base.labels);
+        options.report_interval = self.report_interval.or(base.report_interval);
+        options
     }
 }

@@ -21,4 +21,4 @@ pub use metrics_config::MetricsConfig;
 pub use operations_config::{OperationsConfig, Policy};
 pub use retry_config::RetryConfig;
 
-pub use crate::lease::LockUsage;
+pub use leasehold_engine::internal::LockUsage;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use derive_setters::Setters;
+use leasehold_engine::raw::limits::{MAX_WAIT, MIN_TTL};
+use leasehold_engine::raw::quote_truncated;
 use serde::{Deserialize, Deserializer};
 
 use super::Permissions;
 use super::lock_config::duration;
-use crate::name::quote_truncated;
-use crate::options::{MAX_WAIT, MIN_TTL};
 use crate::{Error, Result};
 
 /// Policies for automatic operations. A [`Manager`](super::Manager) only validates them.

@@ -31,11 +31,11 @@ impl RetryConfig {
     /// Returns the policy for these settings, with unset fields taken from `base`.
     #[must_use]
     pub fn policy(&self, base: &RetryPolicy) -> RetryPolicy {
-        RetryPolicy {
-            initial_delay: self.initial_delay.unwrap_or(base.initial_delay),
-            max_delay: self.max_delay.unwrap_or(base.max_delay),
-            breaker_threshold: self.breaker_threshold.unwrap_or(base.breaker_threshold),
-            probe_interval: self.probe_interval.unwrap_or(base.probe_interval),
-        }
+        let mut policy = *base;
+        policy.initial_delay = self.initial_delay.unwrap_or(base.initial_delay);
+        policy.max_delay = self.max_delay.unwrap_or(base.max_delay);
+        policy.breaker_threshold = self.breaker_threshold.unwrap_or(base.breaker_threshold);
+        policy.probe_interval = self.probe_interval.unwrap_or(base.probe_interval);
+        policy
     }
 }

@@ -163,7 +163,7 @@ fn error_affects_only_its_own_request() {
     assert_eq!(next_result().expect_err("too many").kind(), ErrorKind::InvalidInput);
     assert!(next_result().expect("request succeeds").is_some());
     // These are rejected before anything is sent.
-    let other_client = Client::connect("memory://").expect("client is created");
+    let other_client = leasehold::connect("memory://").expect("client is created");
     for lock in [other_client.lock("a"), fixture.client.lock("")] {
         let batcher = fixture.batcher.clone();
         let error = fixture.runtime.run(async move { batcher.try_acquire(lock).await });

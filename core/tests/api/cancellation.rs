@@ -226,7 +226,7 @@ impl SqliteFixture {
     fn new() -> Self {
         let dir = tempdir("cancel").expect("temp dir is created");
         let url = format!("sqlite://{}", dir.path().join("locks.db").display());
-        let connect = || Client::connect(&url).expect("client is created");
+        let connect = || leasehold::connect(&url).expect("client is created");
         let fixture = Self { client: connect(), other: connect(), dir };
         block_on(fixture.other.ping()).expect("store responds");
         fixture
@@ -319,7 +319,7 @@ fn dropped_waiter_leaves_nothing_on_sqlite() {
 fn dropped_client_leaves_no_socket() {
     let dir = tempdir("socket").expect("temp dir is created");
     let url = format!("sqlite://{}", dir.path().join("locks.db").display());
-    let [client, other] = [0; 2].map(|_| Client::connect(&url).expect("client is created"));
+    let [client, other] = [0; 2].map(|_| leasehold::connect(&url).expect("client is created"));
     let lease = block_on(acquire(&other)).expect("lock is free");
     let mut waiter = ManualPoller::new(acquire(&client));
     while waiter.poll().is_pending() {
@@ -340,7 +340,7 @@ fn dropped_client_leaves_no_socket() {
 /// The abandoned attempt is removed in the background, and a release can hand it the lock first.
 #[test]
 fn abandoned_attempt_does_not_block_next_call() {
-    let client = leasehold::Client::connect("memory://").expect("client is created");
+    let client = leasehold::connect("memory://").expect("client is created");
     for round in 0..300 {
         let lock = client.lock(format!("job-{round}"));
         let holder = lock.clone().acquire_blocking().expect("lock is free");

@@ -365,7 +365,7 @@ fn release_all_ends_lease_and_fails_local_waiters() {
     let client_runtime = Arc::new(Runtime::new(fixture.runtime.env()));
     let options = ClientOptions::default().runtime(Arc::clone(&client_runtime));
     let url = fixture.client.url().expect("value exists").to_string();
-    let client = Client::with_options(&url, options).expect("client is created");
+    let client = leasehold::connect_with(&url, options).expect("client is created");
     let first = fixture.runtime.run(unfair_lock(&client).acquire()).expect("lock is free");
     let (mut second, mut third) = (
         start_waiting(&fixture, unfair_lock(&client)),

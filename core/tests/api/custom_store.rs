@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use leasehold::internal::MemoryStore;
+use leasehold::raw::memory::MemoryStore;
 use leasehold::{Capabilities, Client, ClientOptions, ErrorKind, FaultTolerance};
 use leasehold_testkit::VirtualRuntime;
 

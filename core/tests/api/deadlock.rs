@@ -201,7 +201,7 @@ fn search_is_truncated_at_depth_limit() {
     }
     for depth in [0, 10_001] {
         let options = ClientOptions::default().deadlock_search_depth(depth);
-        let error = Client::with_options("memory://", options).expect_err("out of bounds");
+        let error = leasehold::connect_with("memory://", options).expect_err("out of bounds");
         assert!(error.message().contains(&format!("deadlock_search_depth is {depth}")), "{error}");
     }
 }

@@ -14,9 +14,9 @@ use tempfile::TempDir;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn each_store(test: impl Fn(&Client)) {
-    test(&Client::connect("memory://").expect("client is created"));
+    test(&leasehold::connect("memory://").expect("client is created"));
     let (_dir, url) = temp_database();
-    test(&Client::connect(&url).expect("client is created"));
+    test(&leasehold::connect(&url).expect("client is created"));
 }
 
 fn temp_database() -> (TempDir, String) {
@@ -121,10 +121,10 @@ fn during_panic_unwinding() {
 #[test]
 fn after_client_is_dropped() {
     let (_dir, url) = temp_database();
-    let lease = acquire(&Client::connect(&url).expect("client is created"));
+    let lease = acquire(&leasehold::connect(&url).expect("client is created"));
     assert!(lease.is_held(), "a lease outlives its client");
     drop(lease);
-    assert_released(&Client::connect(&url).expect("client is created"));
+    assert_released(&leasehold::connect(&url).expect("client is created"));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn at_process_exit() {
 #[test]
 fn by_exit_hook() {
     let (_dir, url) = temp_database();
-    let client = Client::connect(&url).expect("client is created");
+    let client = leasehold::connect(&url).expect("client is created");
     let mut child = holder(&url);
     child.send_line("exit");
     assert_eq!(
@@ -182,7 +182,7 @@ fn by_exit_hook() {
 #[test]
 fn after_database_is_deleted() {
     let (dir, url) = temp_database();
-    let client = Client::connect(&url).expect("client is created");
+    let client = leasehold::connect(&url).expect("client is created");
     let (released, dropped, renewed) = (acquire(&client), client.lock("b"), client.lock("c"));
     let dropped = dropped.acquire_blocking().expect("lock is free");
     let renewed = renewed.acquire_blocking().expect("lock is free");
@@ -200,7 +200,7 @@ fn after_database_is_deleted() {
 fn concurrently_after_database_is_deleted() {
     for _ in 0..20 {
         let (dir, url) = temp_database();
-        let client = Client::connect(&url).expect("client is created");
+        let client = leasehold::connect(&url).expect("client is created");
         let acquire = |index: usize| {
             client.lock(format!("{index}")).acquire_blocking().expect("lock is free")
         };

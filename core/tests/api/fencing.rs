@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::common::millis;
 use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable, ParamStyle};
 use leasehold::fencing::{Fenced, FencingValidator, http};
-use leasehold::{Client, ErrorKind, LostReason, Name, block_on};
+use leasehold::{ErrorKind, LostReason, Name, block_on};
 use leasehold_testkit::{property, tempdir};
 use proptest::prelude::*;
 use rusqlite::{Connection, TransactionBehavior, params};
@@ -82,7 +82,8 @@ fn fencing_table_rejects_stale_tokens_under_concurrency() {
 fn paused_holder_is_fenced() {
     let dir = tempdir("fencing").expect("temp dir is created");
     let url = format!("sqlite://{}", dir.path().join("locks.db").display());
-    let (first, second) = [0, 1].map(|_| Client::connect(&url).expect("client is created")).into();
+    let (first, second) =
+        [0, 1].map(|_| leasehold::connect(&url).expect("client is created")).into();
     let table = FencingTable::new(Dialect::Sqlite, "fences").expect("valid name");
     let mut data = open(&dir.path().join("data.db"));
     data.execute_batch("CREATE TABLE log (at INTEGER PRIMARY KEY, token)")

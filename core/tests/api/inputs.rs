@@ -5,7 +5,7 @@ use std::time::Duration;
 use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, WaitTimeout, block_on};
 
 fn client() -> Client {
-    Client::connect("memory://").expect("client is created")
+    leasehold::connect("memory://").expect("client is created")
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn invalid_url_error_names_the_invalid_part() {
         ("rediss://localhost?timeout=1", InvalidInput, "timeout"),
     ];
     for (url, kind, expected) in table {
-        let error = Client::connect(url).expect_err(url);
+        let error = leasehold::connect(url).expect_err(url);
         assert_eq!(error.kind(), *kind, "{url:?}: {error:?}");
         assert!(error.message().contains(expected), "{url:?}: {error} should name {expected:?}");
     }
@@ -56,7 +56,7 @@ fn url_secrets_are_never_shown() {
         "sqlite:///x?key=canary",
     ];
     for url in urls {
-        let output = match Client::connect(url) {
+        let output = match leasehold::connect(url) {
             Ok(client) => format!("{client:?}"),
             Err(error) => {
                 format!("{error} {error:?} {:?} {}", error.causes(), error.message())
@@ -73,7 +73,7 @@ fn disconnect_during_handshake_suggests_tls() {
     let server = std::net::TcpListener::bind("127.0.0.1:0").expect("bind succeeds");
     let url = format!("redis://{}", server.local_addr().expect("socket is bound"));
     std::thread::spawn(move || server.incoming().for_each(drop));
-    let client = Client::connect(&url).expect("client is created");
+    let client = leasehold::connect(&url).expect("client is created");
     let error = block_on(client.ping()).expect_err("server disconnects");
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
     let text = error.to_string();
@@ -100,15 +100,15 @@ fn server_without_resp3_is_rejected() {
             }
         }
     });
-    let error =
-        block_on(Client::connect(&url).expect("client is created").ping()).expect_err("rejected");
+    let error = block_on(leasehold::connect(&url).expect("client is created").ping())
+        .expect_err("rejected");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     assert!(error.message().contains("with RESP3"), "{error}");
 }
 
 #[test]
 fn unencoded_password_error_explains_encoding() {
-    let error = Client::connect("rediss://user:ab/canary=@host:6380").expect_err("invalid URL");
+    let error = leasehold::connect("rediss://user:ab/canary=@host:6380").expect_err("invalid URL");
     assert!(error.message().contains("write / as %2F"), "{error}");
     assert!(!format!("{error:?}").contains("canary"), "{error:?}");
 }
@@ -170,7 +170,8 @@ fn invalid_option_error_names_option_and_value() {
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{invalid:?}: {error:?}");
         assert!(error.message().contains(expected), "{error} should contain {expected:?}");
         let client_options = ClientOptions::default().defaults(invalid);
-        let error = Client::with_options("memory://", client_options).expect_err("invalid default");
+        let error =
+            leasehold::connect_with("memory://", client_options).expect_err("invalid default");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
     let info = block_on(client.inspect("options")).expect("inspect succeeds");
@@ -208,7 +209,7 @@ fn float_seconds_are_validated() {
 
 #[test]
 fn names_of_internal_records_are_rejected() {
-    let client = Client::connect("memory://").expect("client is created");
+    let client = leasehold::connect("memory://").expect("client is created");
     let name = "leasehold:{a}:s:victim";
     let errors = [
         client.lock(name).acquire_blocking().err(),

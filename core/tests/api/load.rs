@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use leasehold::internal::{MAX_QUEUED, MemoryStore, Shared};
 use leasehold::raw::Env;
+use leasehold::raw::limits::MAX_QUEUED;
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::recipes::{Cache, CacheLoad, CacheOptions};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, Lease, Lock, LockMode, Owner, Result};
 use leasehold_testkit::VirtualRuntime;

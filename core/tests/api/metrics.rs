@@ -160,7 +160,7 @@ fn configured_groups_exist_from_the_start_and_labels_are_escaped() {
     let groups = vec!["tenant:*:export".to_owned()];
     let labels = [("service".to_owned(), "a\"b\n".to_owned())].into();
     let options = with_metrics(MetricsOptions::default().groups(groups).labels(labels));
-    let client = Client::with_options("memory://", options).unwrap();
+    let client = leasehold::connect_with("memory://", options).unwrap();
     let held =
         |group| value(&client, &format!(r#"held_locks{{group="{group}",service="a\"b\n"}}"#));
     assert_eq!(["tenant:*:export", "other"].map(held), [0.0, 0.0]);
@@ -181,7 +181,7 @@ fn invalid_options_are_named() {
         (default().groups(vec!["a".into(); 51]), "metrics.groups has 51"),
         (default().report_interval(millis(0)), "metrics.report_interval"),
     ] {
-        let error = Client::with_options("memory://", with_metrics(options)).unwrap_err();
+        let error = leasehold::connect_with("memory://", with_metrics(options)).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
         assert!(error.message().starts_with(expected), "{error}");
     }
@@ -190,7 +190,7 @@ fn invalid_options_are_named() {
 #[test]
 fn disabling_metrics_leaves_the_events() {
     let options = with_metrics(MetricsOptions::default().enabled(false));
-    let client = Client::with_options("memory://", options).unwrap();
+    let client = leasehold::connect_with("memory://", options).unwrap();
     let mut events = client.events().unwrap();
     let _lease = client.lock("x").acquire_blocking().unwrap();
     assert!(block_on(events.next()).is_some());
@@ -200,7 +200,7 @@ fn disabling_metrics_leaves_the_events() {
 /// Each name has a prefix of its own, which is the worst case for the default groups.
 #[test]
 fn distinct_names_do_not_grow_the_metrics_or_displace_the_hottest() {
-    let client = Client::connect("memory://").unwrap();
+    let client = leasehold::connect("memory://").unwrap();
     let cycle = |name: &str| block_on(client.lock(name).acquire_blocking().unwrap().release());
     let series =
         || client.metrics().unwrap().families.iter().map(|it| it.series.len()).sum::<usize>();
@@ -226,7 +226,7 @@ fn distinct_names_do_not_grow_the_metrics_or_displace_the_hottest() {
 #[test]
 fn every_metric_is_documented() {
     let page = include_str!("../../../docs/metrics.md");
-    let families = Client::connect("memory://").unwrap().metrics().unwrap().families;
+    let families = leasehold::connect("memory://").unwrap().metrics().unwrap().families;
     for family in &families {
         let suffix = if family.kind == MetricKind::Counter { "_total" } else { "" };
         assert!(page.contains(&format!("\n| `{}{suffix}` |", family.name)), "{}", family.name);

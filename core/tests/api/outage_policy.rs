@@ -6,8 +6,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::OnUnavailable::{self, Fail, Local};
-use leasehold::internal::{MemoryStore, Shared};
 use leasehold::manager::Manager;
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::raw::queue::QueueBackend;
 use leasehold::raw::{BootTime, Env, Runtime};
 use leasehold::recipes::Batcher;
@@ -415,7 +415,7 @@ fn local_is_only_for_a_single_exclusive_lock() {
     let error = time.run(client.election("x").campaign().with_options(local.clone()).acquire());
     assert!(error.unwrap_err().message().starts_with("on_unavailable=local"));
     let options = ClientOptions::default().defaults(local);
-    assert_eq!(kind(Client::with_options("memory://", options)), ErrorKind::InvalidInput);
+    assert_eq!(kind(leasehold::connect_with("memory://", options)), ErrorKind::InvalidInput);
 }
 
 #[test]

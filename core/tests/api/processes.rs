@@ -41,7 +41,7 @@ impl Fixture {
     }
 
     fn client(&self) -> Client {
-        Client::connect(&self.url).expect("client is created")
+        leasehold::connect(&self.url).expect("client is created")
     }
 
     fn holder(&self, name: &str, ttl_ms: u64) -> Process {
@@ -85,7 +85,7 @@ impl Fixture {
 
 /// A lost notification costs at most one heartbeat, but an orphaned lease would cost its 30 s ttl.
 fn assert_progress(result: &CheckResult) {
-    let bound = leasehold::internal::HEARTBEAT_INTERVAL + Duration::from_secs(5);
+    let bound = leasehold::raw::limits::HEARTBEAT_INTERVAL + Duration::from_secs(5);
     assert!(result.longest_gap() <= bound, "the lock was idle for too long: {result}");
 }
 
@@ -244,7 +244,7 @@ fn killed_head_waiter_delays_queue_briefly() {
     let (_, granted_at) = wait_for_grant(&second);
     let delay = seconds(granted_at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
-    let bound = leasehold::internal::WAITER_TTL + leasehold::internal::HANDOFF_TTL;
+    let bound = leasehold::raw::limits::WAITER_TTL + leasehold::raw::limits::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
 }
 
@@ -265,7 +265,7 @@ fn stopped_head_waiter_is_skipped_and_requeues() {
     let (token, granted_at) = wait_for_grant(&second);
     let delay = seconds(granted_at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
-    let bound = leasehold::internal::WAITER_TTL + leasehold::internal::HANDOFF_TTL;
+    let bound = leasehold::raw::limits::WAITER_TTL + leasehold::raw::limits::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
     // The provisional lease has expired. The waiter must ignore the stale hand-off in its socket
     // and queue again.

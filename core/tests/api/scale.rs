@@ -4,14 +4,14 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use leasehold::{Client, Lease, block_on};
+use leasehold::{Lease, block_on};
 use leasehold_testkit::scaled;
 
 #[test]
 fn many_leases_stay_renewed() {
     let (count, ttl) = (scaled(5_000, 50_000), Duration::from_secs(scaled(3, 6) as u64));
     let ttls = scaled(3, 10) as u32;
-    let client = Client::connect("memory://").expect("client is created");
+    let client = leasehold::connect("memory://").expect("client is created");
     let (sender, losses) = mpsc::channel();
     let start = Instant::now();
     let leases: Vec<Lease> = (0..count)

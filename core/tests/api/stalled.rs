@@ -58,7 +58,7 @@ impl SqliteFixture {
 }
 
 fn connect(path: &Path) -> Client {
-    Client::connect(&format!("sqlite://{}", path.display())).expect("client is created")
+    leasehold::connect(&format!("sqlite://{}", path.display())).expect("client is created")
 }
 
 type Waiter = ManualPoller<'static, leasehold::Result<Lease>>;
@@ -318,7 +318,7 @@ fn second_client_keeps_posix_locks_of_first() {
     let path = dir.path().join("locks.db");
     let open = || {
         let client =
-            Client::connect(&format!("sqlite://{}", path.display())).expect("client is created");
+            leasehold::connect(&format!("sqlite://{}", path.display())).expect("client is created");
         block_on(client.ping()).expect("store responds");
         client
     };

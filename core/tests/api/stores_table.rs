@@ -1,7 +1,6 @@
 //! Generates the tables of capabilities in `docs/stores.md`. The shared suites ignore the cases
 //! that a store does not support, so only this test notices if a store drops a capability.
 
-use leasehold::Client;
 use leasehold_testkit::suite::Need;
 
 type Column = (&'static str, Need);
@@ -41,7 +40,7 @@ fn table(columns: &[Column], stores: &[(&str, &str)]) -> String {
         titles.join(" | ")
     );
     for (title, url) in stores {
-        let capabilities = Client::connect(url).and_then(|client| client.capabilities());
+        let capabilities = leasehold::connect(url).and_then(|client| client.capabilities());
         let capabilities = capabilities.expect("a store");
         let cell = |(_, need): &Column| if need.is_met(&capabilities, &[]) { "yes" } else { "no" };
         let cells: Vec<_> = columns.iter().map(cell).collect();

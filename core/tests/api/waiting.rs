@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use crate::common::instrumented::{InstrumentedStore, client_for, instrumented_client};
 use crate::common::{Fixture, millis, seconds, with_own_runtime};
-use leasehold::internal::{HEARTBEAT_INTERVAL, MemoryStore, Shared};
 use leasehold::raw::BootClock;
+use leasehold::raw::limits::HEARTBEAT_INTERVAL;
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, LostReason, WaitTimeout, block_on};
 use leasehold_testkit::VirtualRuntime;
 

@@ -30,7 +30,7 @@ pub(crate) const CASES: &[Case] = cases![
 const MAX_COHORT_GRANTS: u64 = 1024;
 
 fn two_clients(url: &str) -> [Client; 2] {
-    [0; 2].map(|_| Client::connect(url).expect("create a client"))
+    [0; 2].map(|_| leasehold::connect(url).expect("create a client"))
 }
 
 fn hot_lock(client: &Client) -> Lock {
@@ -214,7 +214,8 @@ fn processes_exclude_each_other(target: &Target<'_>) {
     let local_handoffs = pairs().filter(|(one, next)| one.token + 1 == next.token).count();
     println!("{report}; {local_handoffs} local hand-offs, {process_changes} to another process");
     // Without a queue, one process can win every round until it has finished.
-    let takes_turns = Client::connect(url).and_then(|it| it.capabilities()).expect("a store").queue;
+    let takes_turns =
+        leasehold::connect(url).and_then(|it| it.capabilities()).expect("a store").queue;
     assert!(
         local_handoffs as u64 > report.ended / 4 && (process_changes > 2 || !takes_turns),
         "{local_handoffs} local hand-offs, {process_changes} to another process"
@@ -232,7 +233,7 @@ fn killed_cohort_blocks_others_for_one_lease(target: &Target<'_>) {
     for _ in 0..3 {
         victim.wait_for("granted");
     }
-    let client = Client::connect(url).expect("create a client");
+    let client = leasehold::connect(url).expect("create a client");
     victim.kill();
     let lock = client.lock("hot").fair(false).wait(Duration::from_secs(60));
     let lease = lock.acquire_blocking().expect("acquire after the lease expires");

@@ -31,7 +31,7 @@ impl Fixture<'_> {
     pub(crate) fn run(target: &Target<'_>, case: impl AsyncFnOnce(&Fixture<'_>)) {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(2).enable_all().build().expect("create a runtime");
-        let clients = [(); 3].map(|()| Client::connect(target.url()).expect("create a client"));
+        let clients = [(); 3].map(|()| leasehold::connect(target.url()).expect("create a client"));
         clients.iter().for_each(await_connection);
         let fixture = Fixture { clients, target };
         let result =
@@ -41,7 +41,7 @@ impl Fixture<'_> {
 
     /// Creates another client of the same store.
     pub(crate) fn client_with(&self, options: ClientOptions) -> Client {
-        Client::with_options(self.target.url(), options).expect("create a client")
+        leasehold::connect_with(self.target.url(), options).expect("create a client")
     }
 
     /// Starts testkit's `participant` process.

@@ -1,7 +1,7 @@
 //! More waiters than a client puts into a store's queue.
 
 use futures_util::future::try_join_all;
-use leasehold::internal::MAX_QUEUED;
+use leasehold::raw::limits::MAX_QUEUED;
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Target;
 

@@ -37,7 +37,7 @@ pub(crate) const CASES: &[Case] = cases![
 ];
 
 fn two_clients(url: &str) -> [Client; 2] {
-    [0; 2].map(|_| Client::connect(url).expect("create a client"))
+    [0; 2].map(|_| leasehold::connect(url).expect("create a client"))
 }
 
 /// Checks mutual exclusion and increasing fencing tokens, independently of the library.
@@ -356,7 +356,7 @@ fn grants_are_fifo_across_clients(target: &Target<'_>) {
     const WAITERS: usize = 50;
     let url = target.url();
     let clients: Vec<Client> =
-        (0..4).map(|_| Client::connect(url).expect("create a client")).collect();
+        (0..4).map(|_| leasehold::connect(url).expect("create a client")).collect();
     let rounds = scaled(100, 10_000) / WAITERS;
     for _ in 0..rounds {
         assert!(
@@ -419,7 +419,7 @@ fn spawn_holder(url: &str, ttl: &str, mode: &str) -> Process {
 /// The killed reader's lease expires even though another reader keeps renewing its own.
 fn killed_reader_expires_independently(target: &Target<'_>) {
     let url = target.url();
-    let client = Client::connect(url).expect("create a client");
+    let client = leasehold::connect(url).expect("create a client");
     let (mut victim, mut survivor) =
         (spawn_holder(url, "3000", "read"), spawn_holder(url, "60000", "read"));
     victim.wait_for("granted");
@@ -443,7 +443,7 @@ fn permits_are_conserved_through_random_kills(target: &Target<'_>) {
     const PROCESS_COUNT: usize = 10;
     let url = target.url();
     let kills = scaled(30, 1_000);
-    let (client, dir) = (Client::connect(url).expect("create a client"), tempdir("permits"));
+    let (client, dir) = (leasehold::connect(url).expect("create a client"), tempdir("permits"));
     let dir = dir.expect("create a directory");
     let random = SeededRandom::new(seed());
     let start = || {

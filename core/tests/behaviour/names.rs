@@ -51,7 +51,8 @@ fn held_names(client: &Client) -> BTreeSet<String> {
 
 fn held_names_do_not_collide(target: &Target<'_>) {
     let count = scaled(400, 10_000);
-    let [client, other] = [0; 2].map(|_| Client::connect(target.url()).expect("client is created"));
+    let [client, other] =
+        [0; 2].map(|_| leasehold::connect(target.url()).expect("client is created"));
     let names: Vec<String> = (0..count).map(similar_name).collect();
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), count);
     let (owner, random) =

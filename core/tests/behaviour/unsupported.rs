@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use leasehold::raw::BatchMode;
-use leasehold::{ErrorKind, LockMode, Result, StoreUrl};
+use leasehold::{ErrorKind, LockMode, Result};
 use leasehold_testkit::cases;
 use leasehold_testkit::suite::Need;
 
@@ -34,7 +34,7 @@ fn assert_unsupported<T: Debug>(result: Result<T>) {
 }
 
 fn open(fixture: &Fixture<'_>) -> std::sync::Arc<dyn leasehold::raw::Store> {
-    let url = StoreUrl::parse(fixture.target.url()).expect("parse the URL");
+    let url = leasehold::parse_url(fixture.target.url()).expect("parse the URL");
     let env = leasehold::raw::default_env().expect("start the runtime");
     leasehold::raw::open(&url, &env).expect("open the store")
 }

@@ -50,7 +50,7 @@ pub fn stopped_at(micros: u64) -> ClientOptions {
 pub fn without_heartbeats() -> ClientOptions {
     let clock = default_env().expect("start the runtime").clock();
     // Longer timers still fire, because ZooKeeper needs them to keep its session.
-    let interval = leasehold::internal::HEARTBEAT_INTERVAL;
+    let interval = leasehold::raw::limits::HEARTBEAT_INTERVAL;
     options(clock, interval / 2..interval * 6 / 5)
 }
 

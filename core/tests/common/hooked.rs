@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::raw::queue::{
     AcquireResponse, BackendListener, Heartbeat, HeartbeatResponse, QueueBackend,
 };

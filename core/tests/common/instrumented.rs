@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use leasehold::internal::{MemoryStore, Shared};
 use leasehold::raw::Env;
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::{Client, ClientOptions, Error, ErrorKind};
 use leasehold_testkit::VirtualRuntime;
 

@@ -53,7 +53,7 @@ impl Fixture {
     }
 
     fn client(runtime: &VirtualRuntime, url: &str, options: ClientOptions) -> Client {
-        Client::with_options(url, with_own_runtime(runtime, options)).expect("client is created")
+        leasehold::connect_with(url, with_own_runtime(runtime, options)).expect("client is created")
     }
 
     /// Creates another client of the same memory store.

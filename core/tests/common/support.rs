@@ -15,7 +15,7 @@ pub const TTL: Duration = Duration::from_secs(10);
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn connect(url: &str) -> Client {
-    Client::connect(url).expect("a client")
+    leasehold::connect(url).expect("a client")
 }
 
 #[track_caller]

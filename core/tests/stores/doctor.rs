@@ -44,7 +44,7 @@ pub(crate) fn assert_skew_is_found(url: &str) {
     let host = Arc::new(SkewedHost(leasehold::raw::default_env().expect("a runtime")));
     let runtime = Arc::new(Runtime::new(Env::new(host.clone(), host.clone(), host)));
     let options = ClientOptions::default().runtime(runtime);
-    let client = Client::with_options(url, options).expect("a client");
+    let client = leasehold::connect_with(url, options).expect("a client");
     assert_matches(&diagnose(&client), &["warning CLOCK_SKEW: s behind"]);
 }
 

@@ -58,7 +58,7 @@ fn run_cycles(client: &Client, prefix: &str) -> usize {
 }
 
 fn a_cycle_in_memory() {
-    let client = Client::connect("memory://").expect("a client");
+    let client = leasehold::connect("memory://").expect("a client");
     run_cycles(&client, "first");
     let allocations = run_cycles(&client, "order");
     assert!(allocations <= 21, "{allocations} allocations");
@@ -66,7 +66,7 @@ fn a_cycle_in_memory() {
 
 fn a_cycle_on_redis() {
     let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis)).expect("a server");
-    let client = Client::connect(&server.url()).expect("a client");
+    let client = leasehold::connect(&server.url()).expect("a client");
     run_cycles(&client, "first");
     server.reset_stats();
     let allocations = run_cycles(&client, "order");

@@ -54,7 +54,7 @@ pub(crate) fn tests() -> Vec<Test> {
 
 /// Asserts that the database at `path` is rejected with an error that contains `expected`.
 fn assert_rejected(path: &Path, expected: &str) {
-    let client = Client::connect(&format!("sqlite://{}", path.display())).expect("a valid URL");
+    let client = leasehold::connect(&format!("sqlite://{}", path.display())).expect("a valid URL");
     for error in [
         block_on(client.ping()).expect_err("the database is unusable"),
         client.lock("x").acquire_blocking().expect_err("the database is unusable"),
@@ -71,7 +71,7 @@ fn assert_rejected(path: &Path, expected: &str) {
 /// Acquires and releases a lock, then closes the client. It avoids `release_all`, which would
 /// cancel the attempts of concurrent tests.
 fn use_once(url: &str) {
-    let client = Client::connect(url).expect("create a client");
+    let client = leasehold::connect(url).expect("create a client");
     block_on(client.lock("x").acquire_blocking().expect("acquire").release());
     assert!(block_on(client.close(std::time::Duration::from_secs(10))));
 }
@@ -142,7 +142,7 @@ fn newer_format_is_rejected() {
     let dir = tempdir("disk").expect("create a temporary directory");
     let path = dir.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
-    block_on(Client::connect(&url).expect("create a client").ping()).expect("ping");
+    block_on(leasehold::connect(&url).expect("create a client").ping()).expect("ping");
     let connection = rusqlite::Connection::open(&path).expect("open the database");
     connection.pragma_update(None, "user_version", 99).expect("set the format version");
     assert_rejected(&path, "format 99");
@@ -153,7 +153,7 @@ fn semaphore_resize_survives_reboot() {
     let dir = tempdir("disk").expect("create a temporary directory");
     let path = dir.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
-    let client = Client::connect(&url).expect("create a client");
+    let client = leasehold::connect(&url).expect("create a client");
     block_on(client.semaphore("slots", 10).resize(1)).expect("resize");
     assert!(block_on(client.close(std::time::Duration::from_secs(10))));
     drop(client);
@@ -162,7 +162,7 @@ fn semaphore_resize_survives_reboot() {
         "UPDATE meta SET boot = 'an earlier one'; UPDATE kv SET value = x'00' WHERE name = x''";
     connection.execute_batch(reboot).expect("simulate a reboot");
     drop(connection);
-    let client = Client::connect(&url).expect("create a client");
+    let client = leasehold::connect(&url).expect("create a client");
     let permit =
         || block_on(client.semaphore("slots", 10).permits(1).try_acquire()).expect("try_acquire");
     let first = permit();
@@ -174,7 +174,7 @@ fn dangling_symlink_is_followed() {
     let dir = tempdir("disk").expect("create a temporary directory");
     let [link, file] = ["link.db", "data/locks.db"].map(|name| dir.path().join(name));
     std::os::unix::fs::symlink("data/locks.db", &link).expect("create a symlink");
-    let client = |path: &Path| Client::connect(&format!("sqlite://{}", path.display()));
+    let client = |path: &Path| leasehold::connect(&format!("sqlite://{}", path.display()));
     let lease = client(&link)
         .expect("create a client")
         .lock("x")
@@ -197,7 +197,8 @@ fn lease_survives_full_quota() {
     let mut holder = Process::start(command.env("HOLDER", binary("leasehold-testkit", "holder")));
     holder.wait_for("granted");
     let path = dir.path().join("locks.db");
-    let client = Client::connect(&format!("sqlite://{}", path.display())).expect("create a client");
+    let client =
+        leasehold::connect(&format!("sqlite://{}", path.display())).expect("create a client");
     // This process has no limit. Grow the WAL until the holder's next renewal would exceed its
     // limit.
     while std::fs::metadata(path.with_extension("db-wal")).expect("the WAL exists").len()
@@ -316,7 +317,7 @@ fn root_creates_side_files_for_owner() -> Outcome {
     let path = dir.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
     let acquire =
-        || drop(Client::connect(&url).expect("create a client").lock("x").acquire_blocking());
+        || drop(leasehold::connect(&url).expect("create a client").lock("x").acquire_blocking());
     use_once(&url);
     let side_files = ["-flock", "-wake"].map(|suffix| dir.path().join(format!("locks.db{suffix}")));
     std::fs::remove_file(&side_files[0])?;
@@ -369,7 +370,7 @@ fn files_in(directory: &Path) -> Vec<std::ffi::OsString> {
 fn reads_create_no_files() {
     let dir = tempdir("reads").expect("create a temporary directory");
     let url = format!("sqlite://{}/state/locks.db", dir.path().display());
-    let client = Client::connect(&url).expect("create a client");
+    let client = leasehold::connect(&url).expect("create a client");
     block_on(async {
         assert_eq!(client.inspect("a").await.expect("inspect").holder, None);
         assert_eq!(client.list("", None, 10).await.expect("list"), []);

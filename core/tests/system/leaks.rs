@@ -97,7 +97,7 @@ fn resident() -> Option<u64> {
 /// Uses each name once: mostly uncontended, sometimes with an owner or a second client.
 /// Returns the clients.
 fn use_names(url: &str) -> [Client; 2] {
-    let [client, other] = [0; 2].map(|_| Client::connect(url).expect("client is created"));
+    let [client, other] = [0; 2].map(|_| leasehold::connect(url).expect("client is created"));
     let use_once = |number: usize| {
         block_on(async {
             let (client, other) = (client.lock(name(number)), other.lock(name(number)));

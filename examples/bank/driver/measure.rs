@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use leasehold::Client;
 
 use super::teller::Teller;
 use super::{WORKERS, transfer};
@@ -33,7 +32,7 @@ pub(super) async fn run(url: &str, tellers: &mut [Teller<'_>], duration: Duratio
 
 /// Acquires and releases two locks that no other client uses.
 async fn store_alone(url: &str, index: u32, duration: Duration) -> Result<Vec<Sample>> {
-    let (client, env) = (Client::connect(url)?, leasehold::raw::default_env()?);
+    let (client, env) = (leasehold::connect(url)?, leasehold::raw::default_env()?);
     client.ping().await?;
     repeat(duration, async || {
         let started = env.now();

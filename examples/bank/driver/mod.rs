@@ -27,7 +27,7 @@ struct Bank<'a> {
 
 /// Runs the workload on a new ledger, and returns the number of transfers that were submitted.
 pub(crate) async fn run(url: &str, ledger: &Path, measure_for: Duration) -> Result<u32> {
-    leasehold::Client::connect(url)?.ping().await?;
+    leasehold::connect(url)?.ping().await?;
     Ledger::create(ledger)?;
     let bank = Bank { url, ledger, submitted: Cell::new(0) };
     let mut tellers = try_join_all(WORKERS.map(|language| Teller::start(&bank, language))).await?;

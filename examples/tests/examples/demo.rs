@@ -38,7 +38,7 @@ impl MarkedDemo {
         assert!(holds, "no contender acquired the lock");
         assert!(marked.processes().len() > 3, "too few processes: {:?}", marked.processes());
         // Keep draining stdout, so that the demo does not fail on a closed pipe.
-        leasehold::internal::thread("demo-output", move || lines.for_each(drop)).expect("a thread");
+        leasehold::raw::sys::thread("demo-output", move || lines.for_each(drop)).expect("a thread");
         marked
     }
 

@@ -30,7 +30,7 @@ fn fencing_tokens_increase_across_languages() {
 fn each_language_waits_for_another_holder() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let url = url(dir.path());
-    let client = leasehold::Client::connect(&url).expect("a valid URL");
+    let client = leasehold::connect(&url).expect("a valid URL");
     for (name, mut program) in first_programs(&url) {
         let lease = client.lock("invoice:42").acquire_blocking().expect("a free lock");
         let child = program

@@ -55,7 +55,7 @@ fn the_job_runs_under_the_lock_and_leaves_one_backup() {
 fn a_second_run_exits_immediately_while_the_lock_is_held() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let url = url(dir.path());
-    let client = leasehold::Client::connect(&url).expect("a valid URL");
+    let client = leasehold::connect(&url).expect("a valid URL");
     let lease = client.lock("nightly").acquire_blocking().expect("a free lock");
     let to = dir.path().join("to");
     let output = run(&cron(dir.path(), &to), &url);

@@ -4,7 +4,7 @@
 
 use std::sync::LazyLock;
 
-use leasehold::fuzz::{TARGETS, Target};
+use leasehold_fuzz::{TARGETS, Target};
 use libfuzzer_sys::{fuzz_mutator, fuzz_target, fuzzer_mutate};
 
 static TARGET: LazyLock<Target> = LazyLock::new(|| {

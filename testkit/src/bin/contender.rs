@@ -31,7 +31,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let client = match Client::connect(&arguments.url) {
+    let client = match leasehold::connect(&arguments.url) {
         Ok(client) => client,
         Err(error) => return report_error(&error),
     };

@@ -16,7 +16,7 @@ use std::io::BufRead;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use leasehold::{Client, Lease};
+use leasehold::Lease;
 use leasehold_testkit::oracle::boot_nanos;
 use rusqlite::{Connection, params};
 
@@ -38,7 +38,7 @@ fn hold() -> Result<(), Box<dyn std::error::Error>> {
     let [url, name, ttl, mode @ ..] = &arguments[..] else {
         return Err("usage: holder URL NAME TTL_MS [read | COUNT/CAPACITY]".into());
     };
-    let client = Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     println!("ready");
     let lock = match mode.first().map(String::as_str) {
         None => client.lock(name),

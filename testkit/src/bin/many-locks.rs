@@ -5,7 +5,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use leasehold::{Client, block_on};
+use leasehold::block_on;
 
 const BATCH_SIZE: usize = 250;
 
@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let [url, prefix, count] = &arguments[..] else {
         return Err("usage: many-locks URL PREFIX COUNT".into());
     };
-    let client = Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     let lock = |index: u32| client.lock(format!("{prefix}{index}")).ttl(Duration::from_secs(600));
     let locks: Vec<_> = (0..count.parse()?).map(lock).collect();
     let batches =

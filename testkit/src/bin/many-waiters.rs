@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::{Client, Error, block_on};
+use leasehold::{Error, block_on};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
 
 /// Returns the fencing token of each waiter. Each releases the lock as soon as it is granted.
 async fn run_waiters(url: &str, name: &str, count: usize) -> Result<Vec<u64>, Error> {
-    let client = Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     // Connect first, so that the waiters join the queue in order.
     client.ping().await?;
     let mut waiters: Vec<_> = (0..count)

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold::{Client, Lease, Owner, block_on};
+use leasehold::{Lease, Owner, block_on};
 use leasehold_testkit::oracle::boot_nanos;
 
 type Leases = Arc<Mutex<HashMap<String, Lease>>>;
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
 fn run() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [url, id] = &arguments[..] else { return Err("usage: owner URL ID".into()) };
-    let (client, owner) = (Client::connect(url)?, Owner::from_id(id.parse()?));
+    let (client, owner) = (leasehold::connect(url)?, Owner::from_id(id.parse()?));
     block_on(client.ping())?;
     let leases = Leases::default();
     println!("ready");

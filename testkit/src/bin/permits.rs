@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use leasehold::{Client, ErrorKind, block_on};
+use leasehold::{ErrorKind, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::permit_checker::HoldLog;
 
@@ -34,7 +34,7 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
     let [url, name, capacity, dir, seed] = &arguments[..] else {
         return Err("usage: permits URL NAME CAPACITY DIR SEED".into());
     };
-    let (client, capacity) = (Client::connect(url)?, capacity.parse::<u32>()?);
+    let (client, capacity) = (leasehold::connect(url)?, capacity.parse::<u32>()?);
     let (random, mut log) = (SeededRandom::new(seed.parse()?), HoldLog::open(Path::new(dir))?);
     println!("ready");
     let stop = Arc::new(AtomicBool::new(false));

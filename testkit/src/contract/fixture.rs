@@ -67,7 +67,7 @@ impl<'r> Fixture<'r> {
         client_info.host = "test-host".to_owned();
         client_info.pid = 1000 + u32::try_from(self.attempts).unwrap_or_default();
         client_info.language = "rust".to_owned();
-        client_info.since = Some(leasehold::internal::from_micros(1));
+        client_info.since = Some(leasehold::raw::sys::wall_time::from_micros(1));
         client_info.note = format!("attempt {}", self.attempts);
         client_info.deadlock_priority = self.attempts.is_multiple_of(2).then_some(-3);
         AcquireRequest {

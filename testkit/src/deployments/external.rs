@@ -3,8 +3,6 @@
 //! It may hold other locks. Each case therefore runs in a namespace with a random name, and none
 //! gets control of the servers.
 
-use leasehold::StoreUrl;
-
 use super::{ALL, Deployment, Kind};
 use crate::suite::Need;
 use crate::tier::Tier;
@@ -22,7 +20,7 @@ pub fn external_url() -> Option<String> {
 /// Returns the deployment for the user's store, if there is one. No error contains the URL.
 pub(super) fn kind() -> Result<Option<Kind>, String> {
     let Some(url) = external_url() else { return Ok(None) };
-    StoreUrl::parse(&url).map_err(|error| format!("{URL_VARIABLE}: {error}"))?;
+    leasehold::parse_url(&url).map_err(|error| format!("{URL_VARIABLE}: {error}"))?;
     // These layouts have keys or tables that no prefix moves.
     if parameters(&url).any(|name| name == "dual" || name == "dialect") {
         return Err(format!(

@@ -153,7 +153,7 @@ fn isolate_by_prefix(url: &str, namespace: &str) -> String {
 /// Deletes the key-value entries of the store at `url`. Its locks expire.
 fn remove_entries(url: &str) -> leasehold::Result<()> {
     let env = leasehold::raw::default_env()?;
-    let store = leasehold::raw::open(&leasehold::StoreUrl::parse(url)?, &env)?;
+    let store = leasehold::raw::open(&leasehold::parse_url(url)?, &env)?;
     let Some(kv) = store.kv() else { return Ok(()) };
     leasehold::block_on(async {
         for (name, entry) in kv.list("").await? {

@@ -2,7 +2,6 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use leasehold::StoreUrl;
 use leasehold::internal::SqlStore;
 use leasehold::internal::SqlUrl;
 
@@ -51,7 +50,7 @@ fn isolate(url: &str, namespace: &str) -> String {
 }
 
 fn drop_tables(url: &str) -> leasehold::Result<()> {
-    let url = StoreUrl::parse(url)?;
+    let url = leasehold::parse_url(url)?;
     let url = url.downcast::<SqlUrl>().expect("the URL of a database");
     leasehold::block_on(SqlStore::new(url, &leasehold::raw::default_env()?)?.drop_tables())
 }

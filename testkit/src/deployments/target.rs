@@ -65,8 +65,8 @@ impl Running {
     /// it read the capabilities, because a client detects a sharding proxy on first use.
     fn probe(&self) -> leasehold::Result<Capabilities> {
         let name = format!("lhtest_{}", self.run_id);
-        let client = Client::connect(&self.target().url)?;
-        let other = Client::connect(&self.target().url)?;
+        let client = leasehold::connect(&self.target().url)?;
+        let other = leasehold::connect(&self.target().url)?;
         let lock = |client: &Client| client.lock(&name).wait(PROBE_TIMEOUT);
         block_on(lock(&client).with_lock(async |_| lock(&other).with_lock(async |_| ()).await))??;
         client.capabilities()

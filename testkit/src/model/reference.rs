@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use leasehold::LockMode;
-use leasehold::internal::rules::MAX_FENCING_TOKEN;
+use leasehold::raw::queue::rules::MAX_FENCING_TOKEN;
 use leasehold::raw::{BootTime, QueueOptions, Timestamp};
 
 use super::op::ATTEMPT_COUNT;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use leasehold::internal::Locks;
-use leasehold::internal::rules::{self, HandOff, Transaction};
+use leasehold::raw::memory::Locks;
+use leasehold::raw::queue::rules::{self, HandOff, Transaction};
 use leasehold::raw::{AcquireRequest, BootTime, LeaseRef, Timestamp};
 use leasehold::{ForceReleaseOptions, LockInfo, LockMode};
 

@@ -48,7 +48,7 @@ impl Proxy {
         let (alive, stopped) = channel();
         let changes = Arc::<ChangeSignal>::default();
         let engine = Engine::new(listener, port, target, woken, received, Arc::clone(&changes));
-        leasehold::internal::thread("proxy", move || {
+        leasehold::raw::sys::thread("proxy", move || {
             let _alive: Sender<()> = alive;
             engine.run();
         })

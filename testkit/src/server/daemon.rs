@@ -51,7 +51,7 @@ impl Daemon {
         let child = super::spawner::spawn(command)?;
         let log = Arc::<Log>::default();
         let shared = Arc::clone(&log);
-        leasehold::internal::thread("server-log", move || {
+        leasehold::raw::sys::thread("server-log", move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 shared.update(|(lines, _)| lines.push(line));
             }

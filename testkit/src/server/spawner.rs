@@ -17,7 +17,7 @@ pub(super) fn spawn(command: Command) -> io::Result<Child> {
     static SPAWNER: OnceLock<Sender<SpawnRequest>> = OnceLock::new();
     let spawner = SPAWNER.get_or_init(|| {
         let (sender, requests) = channel::<SpawnRequest>();
-        leasehold::internal::thread("server-spawner", move || {
+        leasehold::raw::sys::thread("server-spawner", move || {
             for (mut command, reply) in requests {
                 bind_to_parent(&mut command);
                 let _ = reply.send(command.spawn());

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use leasehold::internal::ForkSafeOnce;
+use leasehold::raw::sys::ForkSafeOnce;
 use leasehold::raw::{BootTime, Env};
 use leasehold::recipes::AdaptiveTtl;
 use leasehold::{ErrorKind, Lease, Result};

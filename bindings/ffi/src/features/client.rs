@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use leasehold::manager::{Manager, RetryConfig};
 use leasehold::observability::AuditSink;
-use leasehold::raw::redis::TransportFactory;
+use leasehold::raw::CustomTransport;
 use leasehold::{Client, ErrorKind, Result};
 use macro_rules_attribute::apply;
 
@@ -73,7 +73,7 @@ impl ClientSpec {
         if let Some(metrics) = self.metrics {
             options.metrics = metrics.parse()?;
         }
-        options.redis_transport = parent.find::<Arc<dyn TransportFactory>>().cloned();
+        options.transport = parent.find::<CustomTransport>().cloned();
         options.credentials =
             parent.find::<Arc<CredentialsChannel>>().map(CredentialsChannel::provider);
         if let Some(path) = self.audit_file {
@@ -104,7 +104,7 @@ struct Connect {
 impl Spec for Connect {
     fn open(self, parent: &Handle) -> Result<Handle> {
         let (options, handle) = self.client.resolve(parent)?;
-        Ok(handle.with(Client::with_options(&self.url, options)?))
+        Ok(handle.with(leasehold::connect_with(&self.url, options)?))
     }
 }
 

@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use leasehold::internal::ForkSafeOnce;
+use leasehold::raw::sys::ForkSafeOnce;
 use leasehold::{BoxFuture, Credentials, CredentialsProvider, Error, ErrorKind, Result};
 use macro_rules_attribute::apply;
 use tokio::sync::{Notify, oneshot};

@@ -5,7 +5,7 @@ use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex, Weak};
 
 use leasehold::Result;
-use leasehold::internal::ForkSafeOnce;
+use leasehold::raw::sys::ForkSafeOnce;
 use macro_rules_attribute::apply;
 use tracing::field::Field;
 use tracing::{Event, Level, Metadata, span};

@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
+use leasehold::Lock;
 use leasehold::observability::AuditFile;
-use leasehold::{Client, Lock};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -45,7 +45,7 @@ impl Operations {
         let config = monitor.manager.config();
         let store = config.defaults.store.as_ref().and_then(|name| config.stores.get(name));
         let url = store.or(config.stores.values().next()).map_or("", |store| &store.url);
-        let client = Client::with_options(url, store::client_options(None)?)?;
+        let client = leasehold::connect_with(url, store::client_options(None)?)?;
         Ok(Self {
             leader_lock: client.lock(LEADER_LOCK).ttl(LEADER_TTL).note("leasehold serve"),
             is_leader: AtomicBool::new(false),

@@ -81,7 +81,7 @@ fn start(config: &RunConfig, acquired: &Acquired) -> Result<(ProcessTree, Child)
 
 fn wait_in_thread(mut child: Child) -> Result<Exited, Failure> {
     let (sender, receiver) = oneshot::channel();
-    leasehold::internal::thread("leasehold-wait", move || drop(sender.send(child.wait())))
+    leasehold::raw::sys::thread("leasehold-wait", move || drop(sender.send(child.wait())))
         .map_err(|cause| Failure::system("failed to start a thread", cause))?;
     Ok(receiver)
 }

@@ -1,6 +1,6 @@
 //! Checks a lease in the lock's own table, for data that is in the same database.
 
-use crate::store::sql::SqlUrl;
+use crate::stores::sql::SqlUrl;
 use crate::{Error, ErrorKind, Result, StoreUrl};
 
 /// Returns a query that checks, inside the caller's own transaction, that an exclusive lease in the

@@ -24,7 +24,8 @@ pub use dialect::{Dialect, ParamStyle};
 pub use lock_table::check_lease_sql;
 pub use table::FencingTable;
 
-use crate::store::queue::rules::MAX_FENCING_TOKEN;
+use leasehold_engine::raw::queue::rules::MAX_FENCING_TOKEN;
+
 use crate::{Error, Result};
 
 /// The maximum length of a table or column name. PostgreSQL silently truncates longer ones.

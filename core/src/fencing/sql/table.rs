@@ -1,7 +1,8 @@
 //! Fencing with a separate table of tokens.
 
+use leasehold_engine::raw::postgres_catalog as catalog;
+
 use super::{Dialect, ParamStyle, bounds, identifier};
-use crate::store::postgres_catalog as catalog;
 use crate::{Name, Result};
 
 /// SQL statements for a table that stores the highest fencing token seen for each resource.

@@ -3,12 +3,10 @@
 //! It has the stores' names and not their URLs, because clients may reach one server through
 //! different addresses and credentials.
 
+use leasehold_engine::raw::{KvEntry, quote_truncated};
 use serde::{Deserialize, Serialize};
 
 use super::hash;
-use crate::name::quote_truncated;
-use crate::store::KvEntry;
-use crate::sys::BootTime;
 use crate::{Client, Error, ErrorKind, Name, Result};
 
 const KEY: &str = "leasehold:shards";
@@ -65,9 +63,10 @@ impl Fingerprint {
     /// Returns the record in `client`'s store. Requests are not retried here, so that a lock's own
     /// `wait` and `on_unavailable` apply.
     pub(super) async fn read(&self, client: &Client) -> Result<Option<Record>> {
-        let (context, key) = (client.kv_client()?, Name::new(KEY)?);
-        let kv = context.store.kv().ok_or_else(|| self.unsupported())?;
-        self.decode(context.request(BootTime::NEVER, kv.get(&key)).await?)
+        let store = client.store()?;
+        let key = Name::new(KEY)?;
+        let kv = store.kv().ok_or_else(|| self.unsupported())?;
+        self.decode(client.request(kv.get(&key)).await?)
     }
 
     /// Writes this fingerprint if the record is still at `version`, which is 0 if there is none.
@@ -78,14 +77,15 @@ impl Fingerprint {
         version: u64,
         confirmed: bool,
     ) -> Result<Record> {
-        let (context, key) = (client.kv_client()?, Name::new(KEY)?);
-        let kv = context.store.kv().ok_or_else(|| self.unsupported())?;
+        let store = client.store()?;
+        let key = Name::new(KEY)?;
+        let kv = store.kv().ok_or_else(|| self.unsupported())?;
         let record = Record { fingerprint: self.clone(), confirmed, version };
         let value = serde_json::to_vec(&record).map_err(|cause| {
             Error::new(ErrorKind::Internal, "cannot serialize a shard list").with_source(cause)
         })?;
         let write = kv.compare_and_set(&key, version, &value, None);
-        let (_, entry) = context.request(BootTime::NEVER, write).await?;
+        let (_, entry) = client.request(write).await?;
         self.decode(entry)?.ok_or_else(|| {
             let shard = quote_truncated(&self.shard);
             let message = format!("store {shard} lost its shard list during an update");

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_engine::raw::quote_truncated;
+
 use super::fingerprint::{Fingerprint, Record};
-use crate::name::quote_truncated;
 use crate::{Client, Error, Result};
 
 /// A store, with the fingerprint that it should have and the record that it has.

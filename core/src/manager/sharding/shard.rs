@@ -13,12 +13,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use leasehold_engine::internal::Precondition;
+use leasehold_engine::raw::sys::{ForkSafeOnce, lock};
+use leasehold_engine::raw::{BootTime, quote_truncated};
 
 use super::fingerprint::{Fingerprint, Record};
-use crate::acquire::Precondition;
-use crate::name::quote_truncated;
-use crate::sys::{BootTime, BoxFuture, ForkSafeOnce, lock};
-use crate::{Client, Error, ErrorKind, Result};
+use crate::{BoxFuture, Client, Error, ErrorKind, Result};
 
 /// How long a check is valid. Repeating it stops a client that was left running during a change of
 /// the list, and restores a fingerprint that the store has lost.
@@ -125,11 +125,9 @@ impl Member {
     /// Like [`read`](Self::read), but a store that has never responded is not waited for, because its
     /// URL may be wrong. The caller's retries consider only the lock's own shard.
     async fn read_as_peer(&self) -> Result<Option<Record>> {
-        let context = self.client.kv_client()?;
+        let store = self.client.store()?;
         self.read().await.map_err(|error| {
-            if error.kind() != ErrorKind::StoreUnavailable
-                || context.store.availability().has_replied()
-            {
+            if error.kind() != ErrorKind::StoreUnavailable || store.availability().has_replied() {
                 return error;
             }
             let message = format!(

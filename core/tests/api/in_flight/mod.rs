@@ -10,7 +10,7 @@ mod shutdown;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use leasehold::internal::MemoryStore;
+use leasehold::raw::memory::MemoryStore;
 use leasehold::raw::queue::QueueBackend;
 use leasehold::raw::{Env, InspectQuery, Runtime};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions, Name};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use leasehold::{Client, ErrorKind, ForceReleaseOptions, Lease, Lock, LostReason, ReleaseStatus};
+use leasehold::{ErrorKind, ForceReleaseOptions, Lease, Lock, LostReason, ReleaseStatus};
 
 use crate::common::{Fixture, is_free, record_losses, seconds, wait_for_state};
 
@@ -134,7 +134,7 @@ fn mode_conflicts_and_invalid_counts_are_rejected() {
 
 #[test]
 fn all_modes_can_be_released_on_another_thread() {
-    let client = Client::connect("memory://").expect("client is created");
+    let client = leasehold::connect("memory://").expect("client is created");
     let owner = client.new_owner().expect("owner is created");
     for lock in [
         client.rwlock("moves").read(),

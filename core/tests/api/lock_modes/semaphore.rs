@@ -113,7 +113,7 @@ fn expired_permits_reach_every_waiter_promptly() {
         let permit = |client: &Client| client.semaphore("slots", 3).permits(1);
         let mut holders = Vec::new();
         for _ in 0..3 {
-            let expiry = runtime.now() + ttl + leasehold::internal::lock_delay(ttl);
+            let expiry = runtime.now() + ttl + leasehold::raw::limits::lock_delay(ttl);
             let lease = runtime.run(permit(&fixture.client).ttl(ttl).renew(false).acquire());
             holders.push((lease.expect("lock is free"), expiry));
             runtime.advance(millis(50));

@@ -11,7 +11,7 @@ use leasehold_testkit::{Process, binary, scaled};
 /// detection times.
 pub(super) fn cycles_of_two_to_eight_processes_are_detected(target: &Target<'_>) {
     let url = target.url();
-    let client = Client::connect(url).expect("client is created");
+    let client = leasehold::connect(url).expect("client is created");
     let mut processes: Vec<Process> = (0..8)
         .map(|number: u32| {
             let mut command = Command::new(binary("leasehold-testkit", "owner"));

@@ -17,7 +17,7 @@ pub(super) fn ordered_locking_causes_no_false_deadlock(target: &Target<'_>) {
     let url = target.url();
     let seed = crate::common::seed();
     let min_checks = scaled(300, 10_000) as u64;
-    let clients = [0; 2].map(|_| Client::connect(url).expect("client is created"));
+    let clients = [0; 2].map(|_| leasehold::connect(url).expect("client is created"));
     let all_stats =
         || clients.each_ref().map(|client| client.deadlock_stats().expect("stats are available"));
     let is_done = || all_stats().iter().map(|stats| stats.checks).sum::<u64>() >= min_checks;

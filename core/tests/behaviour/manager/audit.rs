@@ -213,7 +213,7 @@ fn concurrent_writers_do_not_interleave_lines() {
                 let file = AuditFile::open(path).expect("access the audit file");
                 let options = ClientOptions::default().audit(Arc::new(file));
                 let client =
-                    leasehold::Client::with_options("memory://", options).expect("create a client");
+                    leasehold::connect_with("memory://", options).expect("create a client");
                 for event in 0..EVENTS {
                     let reason = format!("{writer}/{event} \n\u{1b}[2J {}", "x".repeat(9000));
                     let options = ForceReleaseOptions::because(reason);
@@ -249,7 +249,7 @@ fn truncated_line_does_not_corrupt_next_event() {
     std::fs::write(&path, "{\"action\":\"evi").expect("access the audit file");
     let file = AuditFile::open(&path).expect("access the audit file");
     let options = ClientOptions::default().audit(Arc::new(file));
-    let client = leasehold::Client::with_options("memory://", options).expect("create a client");
+    let client = leasehold::connect_with("memory://", options).expect("create a client");
     for _ in 0..2 {
         block_on(client.force_release("kept", &force_options(None))).expect("force release");
     }
@@ -279,7 +279,7 @@ pub(super) fn full_device_test() -> Test {
 fn full_device_prevents_action() {
     let file = AuditFile::open(std::path::Path::new("/dev/full")).expect("open /dev/full");
     let options = ClientOptions::default().audit(Arc::new(file));
-    let client = leasehold::Client::with_options("memory://", options).expect("create a client");
+    let client = leasehold::connect_with("memory://", options).expect("create a client");
     let lease = client.lock("kept").acquire_blocking().expect("acquire");
     let error = block_on(client.force_release("kept", &force_options(None)))
         .expect_err("the audit sink fails");

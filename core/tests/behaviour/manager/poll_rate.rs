@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use leasehold::internal::{MemoryStore, Shared};
 use leasehold::raw::Runtime;
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
 use leasehold::{Client, ClientOptions};
 use leasehold_testkit::VirtualRuntime;

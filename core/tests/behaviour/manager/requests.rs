@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::raw::Runtime;
 use leasehold::recipes::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
-use leasehold::{Client, ClientOptions, Lease, Result, StoreUrl};
+use leasehold::{Client, ClientOptions, Lease, Result};
 use leasehold_testkit::suite::Need;
 use leasehold_testkit::{Process, binary};
 use tokio::task::JoinHandle;
@@ -45,7 +45,7 @@ impl Fixture<'_> {
 
     /// Polls until all release requests have been removed or have expired, if they can be listed.
     pub(crate) async fn await_cleanup(&self) {
-        let url = StoreUrl::parse(self.target.url()).expect("parse the URL");
+        let url = leasehold::parse_url(self.target.url()).expect("parse the URL");
         let env = leasehold::raw::default_env().expect("start the runtime");
         let store = leasehold::raw::open(&url, &env).expect("open the store");
         let kv = store.kv().expect("a key-value API");

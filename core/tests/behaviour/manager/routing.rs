@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use leasehold::manager::{Config, LockConfig, Manager, Permissions, RevokeResult};
 use leasehold::{
-    Client, ClientOptions, ErrorKind, ForceReleaseOptions, ForceReleaseResult, LockMode,
-    LostReason, Result, block_on,
+    ClientOptions, ErrorKind, ForceReleaseOptions, ForceReleaseResult, LockMode, LostReason,
+    Result, block_on,
 };
 use leasehold_testkit::cases;
 use leasehold_testkit::proxy::{Fault, Proxy};
@@ -159,7 +159,7 @@ fn name_is_routed_to_its_store() {
         .and_then(|config| config.prefix("b:", store("b")))
         .expect("valid config");
     let manager = Manager::new(config).expect("valid config");
-    let clients = urls.map(|url| Client::connect(&url).expect("create a client"));
+    let clients = urls.map(|url| leasehold::connect(&url).expect("create a client"));
     block_on(async {
         for (name, expected_store) in [("x", 0), ("b", 0), ("b:x", 1)] {
             let lease = manager.lock(name).expect("create the lock").await.expect("acquire");
@@ -231,7 +231,7 @@ fn list_is_paginated_across_stores() {
     let toml = TOML.replacen("memory://", &urls[0], 1).replacen("memory://", &urls[1], 1);
     let manager = Manager::from_toml(&toml).expect("valid config");
     // This client holds locks in store `b` whose names are routed to store `a`.
-    let foreign_client = Client::connect(&urls[1]).expect("create a client");
+    let foreign_client = leasehold::connect(&urls[1]).expect("create a client");
     block_on(async {
         let mut leases = Vec::new();
         for index in 0..30 {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use leasehold::manager::{Config, LockConfig, Manager};
-use leasehold::{Error, ErrorKind, Lease, Name, Result, StoreUrl};
+use leasehold::{Error, ErrorKind, Lease, Name, Result};
 use leasehold_testkit::cases;
 
 use crate::Case;
@@ -81,8 +81,7 @@ async fn clients_with_one_list_exclude_each_other(fixture: &Fixture<'_>) {
         let name = name_on(&one, shard);
         leases.push(one.lock(&name).expect("route").await.expect("acquire"));
         assert!(try_on(&other, shard).await.expect("try").is_none());
-        let direct =
-            leasehold::Client::connect(&fixture.target.sibling_url(shard)).expect("connect");
+        let direct = leasehold::connect(&fixture.target.sibling_url(shard)).expect("connect");
         assert_eq!(direct.inspect(&name).await.expect("inspect").holder_count, 1);
     }
     let listed = other.list("lock:", None, 10).await.expect("list");
@@ -194,7 +193,7 @@ async fn running_client_restores_a_lost_fingerprint_and_notices_a_new_one(fixtur
     manager(fixture, &["c", "d"]).reshard(true).await.expect("reshard");
 
     let env = leasehold::raw::default_env().expect("the environment");
-    let url = StoreUrl::parse(&fixture.target.sibling_url("a")).expect("a URL");
+    let url = leasehold::parse_url(&fixture.target.sibling_url("a")).expect("a URL");
     let store = leasehold::raw::open(&url, &env).expect("open the store");
     let (kv, key) = (store.kv().expect("kv"), Name::new("leasehold:shards").expect("a name"));
     let version = kv.get(&key).await.expect("get").expect("a fingerprint").version;

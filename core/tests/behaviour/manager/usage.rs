@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold::manager::{Config, Manager};
-use leasehold::{Client, Lease, block_on};
+use leasehold::{Lease, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::cases;
 
@@ -151,7 +151,7 @@ fn lost_lease_is_not_counted_as_held() {
 
 fn dropped_reentrant_handle_is_not_counted() {
     let manager = manager();
-    let owner = Client::connect("memory://")
+    let owner = leasehold::connect("memory://")
         .expect("create a client")
         .new_owner()
         .expect("create an owner");

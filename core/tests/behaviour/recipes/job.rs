@@ -77,7 +77,7 @@ async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: &Fixture<'_
     nodes.iter_mut().find(|node| node.id() == hung.client_info.pid).unwrap().kill();
 
     let lines = await_starts(&log, 41).await;
-    let hung_us = leasehold::internal::to_micros(hung.scheduled_at);
+    let hung_us = leasehold::raw::sys::wall_time::to_micros(hung.scheduled_at);
     let first = hung_us - 20 * 100_000;
     let expected: Vec<String> = (0..40)
         .flat_map(|index| ["start", "end"].map(|it| format!("{it} {}", first + index * 100_000)))

@@ -44,7 +44,7 @@ pub(super) fn tests() -> Vec<Test> {
     suite::tests(Tier::Basic, "recipes", CASES, |case| {
         let time = VirtualRuntime::new(0);
         let options = with_own_runtime(&time, ClientOptions::default());
-        case(&time, &Client::with_options("memory://", options)?);
+        case(&time, &leasehold::connect_with("memory://", options)?);
         Ok(Completion::Completed)
     })
 }
@@ -54,7 +54,7 @@ fn run_next(time: &VirtualRuntime, job: &Job) -> u64 {
     let tick = time.run(job.next_tick()).unwrap().unwrap();
     assert!(time.timestamp().wall() >= tick.scheduled_at(), "the tick started early");
     time.run(tick.lease().release());
-    (leasehold::internal::to_micros(tick.scheduled_at()) - START_US) / 60_000_000
+    (leasehold::raw::sys::wall_time::to_micros(tick.scheduled_at()) - START_US) / 60_000_000
 }
 
 fn hourly(client: &Client, name: &str) -> Job {
@@ -262,7 +262,7 @@ fn inspect(time: &VirtualRuntime, client: &Client, name: &str) -> JobInfo {
 }
 
 fn a_job_without_a_process_is_overdue_until_it_runs(time: &VirtualRuntime, client: &Client) {
-    let minutes = |tick| (leasehold::internal::to_micros(tick) - START_US) / 60_000_000;
+    let minutes = |tick| (leasehold::raw::sys::wall_time::to_micros(tick) - START_US) / 60_000_000;
     let ticks = || {
         let info = inspect(time, client, "job");
         (info.overdue_since.map(minutes), info.next_tick.map(minutes))

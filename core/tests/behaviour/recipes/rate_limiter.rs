@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use leasehold::recipes::RateAlgorithm::{self, SlidingWindow, TokenBucket};
 use leasehold::recipes::RateLimiter;
-use leasehold::{Client, ErrorKind, StoreUrl};
+use leasehold::{Client, ErrorKind};
 use leasehold_testkit::cases;
 use tokio::time::timeout;
 
@@ -146,7 +146,7 @@ async fn check_processes(fixture: &Fixture<'_>, algorithm: RateAlgorithm, bound:
 
 /// The clients' clocks stand still and are decades apart, so only the store's can return a permit.
 async fn store_clock_decides(fixture: &Fixture<'_>) {
-    let url = StoreUrl::parse(fixture.target.url()).expect("parse the URL");
+    let url = leasehold::parse_url(fixture.target.url()).expect("parse the URL");
     let env = leasehold::raw::default_env().expect("start the runtime");
     let [early, late] = [1, 3_600_000_000_000_000].map(|micros| {
         let store = leasehold::raw::open(&url, &env).expect("open the store");

@@ -1,8 +1,8 @@
 //! Inspection and the wait-for graph.
 
 use leasehold::LockMode::{Exclusive, Permits, Shared};
-use leasehold::internal::MAX_LISTED;
 use leasehold::raw::AcquireRequest;
+use leasehold::raw::MAX_LISTED;
 use leasehold::{LockInfo, Owner};
 
 use super::{Stores, TTL, granted, new_request, release, try_one};

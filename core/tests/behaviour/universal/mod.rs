@@ -16,9 +16,7 @@ use leasehold::raw::{
     AcquireRequest, AttemptId, BatchMode, BootTime, Env, Grant, InspectQuery, LeaseRef,
     QueueOptions, ReleaseResponse, RenewResponse, Store, StoreListener, TryAcquire, Wait,
 };
-use leasehold::{
-    ClientInfo, ErrorKind, LockInfo, LockMode, LostReason, Name, Result, StoreUrl, block_on,
-};
+use leasehold::{ClientInfo, ErrorKind, LockInfo, LockMode, LostReason, Name, Result, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Target;
 use tokio::sync::Notify;
@@ -105,7 +103,7 @@ impl Stores {
     fn run(target: &Target<'_>, case: impl AsyncFnOnce(&Self)) {
         let (env, url) = (
             leasehold::raw::default_env().expect("the runtime starts"),
-            StoreUrl::parse(target.url()).expect("a URL"),
+            leasehold::parse_url(target.url()).expect("a URL"),
         );
         let listener = Arc::<Listener>::default();
         let [a, b] = [(); 2].map(|()| leasehold::raw::open(&url, &env).expect("a store"));

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::channel;
 
 use leasehold::raw::{LeaseRef, RenewResponse, Store, WatchResponse, default_env};
-use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, StoreUrl, block_on};
+use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::contract::MINIMAL_ACL;
 use leasehold_testkit::server::{RedisCluster, RedisSetup, ServerKind};
@@ -35,7 +35,7 @@ fn names_on(cluster: &RedisCluster, node: usize) -> impl Iterator<Item = String>
 }
 
 fn open_store(cluster: &RedisCluster) -> Arc<dyn Store> {
-    let url = StoreUrl::parse(&cluster.url()).expect("a URL");
+    let url = leasehold::parse_url(&cluster.url()).expect("a URL");
     leasehold::raw::open(&url, &default_env().expect("a runtime")).expect("a store")
 }
 

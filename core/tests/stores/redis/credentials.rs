@@ -42,7 +42,7 @@ fn token(password: &str) -> Result<Credentials> {
 fn client_with(url: &str, result: Result<Credentials>) -> (Client, Arc<Provider>) {
     let provider = Arc::new(Provider(Mutex::new(Some(result))));
     let options = ClientOptions::default().credentials(Arc::clone(&provider) as _);
-    (Client::with_options(url, options).expect("a client"), provider)
+    (leasehold::connect_with(url, options).expect("a client"), provider)
 }
 
 /// Starts a server that admits the user `locks` with the password `first`.
@@ -116,7 +116,7 @@ fn other_stores_reject_a_provider() -> Outcome {
     let urls = ["memory://", "sqlite:///a.db", "etcd://a", "zookeeper://a", "redlock://a,b,c"];
     let custom = TestStore::new().expect("a store").client_with(options.clone());
     for result in
-        urls.map(|url| Client::with_options(url, options.clone())).into_iter().chain([custom])
+        urls.map(|url| leasehold::connect_with(url, options.clone())).into_iter().chain([custom])
     {
         let error = result.expect_err("rejected");
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");

@@ -1,7 +1,7 @@
 //! The keys and connections that many lock names cost.
 
 use leasehold::internal::redis::{Dialect, LockKeys};
-use leasehold::{Client, Lease, Name, ReleaseStatus, block_on};
+use leasehold::{Lease, Name, ReleaseStatus, block_on};
 use leasehold_testkit::server::RedisServer;
 use leasehold_testkit::suite::Case;
 use leasehold_testkit::{cases, scaled};
@@ -80,7 +80,7 @@ fn token_ahead_of_clock_is_kept(server: &RedisServer) {
         u64::try_from(token).expect("token is positive")
     };
     let [client, other] =
-        [0; 2].map(|_| Client::connect(&server.url()).expect("client is created"));
+        [0; 2].map(|_| leasehold::connect(&server.url()).expect("client is created"));
     block_on(async {
         let acquire = async |name: &str| client.lock(name).await.expect("granted");
         let release =
@@ -124,7 +124,7 @@ fn token_ahead_of_clock_is_kept(server: &RedisServer) {
 fn waiters_share_two_connections(server: &RedisServer) {
     let names: Vec<String> = (0..scaled(1_000, 10_000)).map(|it| format!("name {it}")).collect();
     let [client, other] =
-        [0; 2].map(|_| Client::connect(&server.url()).expect("client is created"));
+        [0; 2].map(|_| leasehold::connect(&server.url()).expect("client is created"));
     let runtime =
         tokio::runtime::Builder::new_current_thread().build().expect("runtime is created");
     runtime.block_on(async {

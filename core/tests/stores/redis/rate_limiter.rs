@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use leasehold::internal::MemoryStore;
 use leasehold::raw::default_env;
+use leasehold::raw::memory::MemoryStore;
 use leasehold::raw::queue::{QueueBackend, QueueStore};
 use leasehold::recipes::RateAlgorithm::{SlidingWindow, TokenBucket};
 use leasehold::recipes::{RateDecision, RateLimiter};
@@ -156,7 +156,7 @@ fn a_request_is_one_call_within_the_acl(server: &RedisServer) {
     let command = ["ACL", "SETUSER", "locks", "on", ">secret"].into_iter().chain(rules.split(' '));
     server.admin(&command.collect::<Vec<_>>());
     let url = format!("redis://locks:secret@{}?prefix=app:", server.address());
-    let client = Client::connect(&url).expect("create a client");
+    let client = leasehold::connect(&url).expect("create a client");
     let limiter = client.rate_limiter("api", 1, Duration::from_millis(1));
     take(&limiter, 1);
     server.reset_stats();
@@ -176,7 +176,7 @@ fn a_request_is_one_call_within_the_acl(server: &RedisServer) {
 
 fn a_lost_reply_is_counted_once(server: &RedisServer) {
     let proxy = Proxy::start(server.address());
-    let client = Client::connect(&proxy.url(&server.url())).expect("create a client");
+    let client = leasehold::connect(&proxy.url(&server.url())).expect("create a client");
     let limiter = client.rate_limiter("api", 3, DAY);
     take(&limiter, 1);
     for remaining in [1, 0] {

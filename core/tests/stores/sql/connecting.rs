@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use leasehold::{
-    BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind,
-    ReleaseStatus, Result, block_on,
+    BoxFuture, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, ReleaseStatus,
+    Result, block_on,
 };
 use leasehold_testkit::cases;
 use leasehold_testkit::server::{SqlKind, SqlServer};
@@ -118,7 +118,7 @@ fn provider_is_called_for_each_connection(server: &SqlServer) {
     let provider = Arc::new(Provider(Mutex::new(Some("outdated"))));
     let options = ClientOptions::default().credentials(Arc::clone(&provider) as _);
     let client =
-        Client::with_options(&url(server, "unused:unused", "table_prefix=provided_"), options)
+        leasehold::connect_with(&url(server, "unused:unused", "table_prefix=provided_"), options)
             .expect("a client");
     let error = block_on(client.ping()).expect_err("rejected");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);

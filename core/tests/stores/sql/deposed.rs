@@ -141,7 +141,7 @@ fn stalled_commits(server: &SqlServer) {
     let client = connect(&format!("{}?max_connections=4", server.url()));
     block_on(acquire(&client, "creates the tables", TTL).release());
     block_commits(server);
-    let wait = 3 * leasehold::internal::REQUEST_TIMEOUT + TTL / 10;
+    let wait = 3 * leasehold::raw::limits::REQUEST_TIMEOUT + TTL / 10;
     let calls = (0..8).map(|index| client.lock(index.to_string()).wait(wait).acquire());
     assert!(block_on(futures_util::future::join_all(calls)).iter().all(Result::is_err));
     let mut admin = server.connect();

@@ -95,7 +95,7 @@ fn waiters_do_not_hold_the_row_for_a_round_trip(server: &SqlServer) {
     let transactions = proxies[0].add_trigger(Direction::ToServer, "UNION ALL", Action::Count, 1);
     // A try, and a wait with two heartbeats that then leaves the queue.
     assert!(block_on(waiter.lock("x").try_acquire()).expect("a response").is_none());
-    waiter.lock("x").wait(leasehold::internal::WAITER_TTL).acquire_blocking().expect_err("busy");
+    waiter.lock("x").wait(leasehold::raw::limits::WAITER_TTL).acquire_blocking().expect_err("busy");
     await_waiters(&holder, "x", 0);
     assert_eq!(proxies[0].stats().fired(transactions), 0);
 }

@@ -12,7 +12,6 @@ mod search_path;
 mod shedlock;
 mod transactions;
 
-use leasehold::StoreUrl;
 use leasehold::internal::SqlUrl;
 use leasehold_testkit::server::{Shared, SqlKind, SqlServer};
 use leasehold_testkit::suite::{self, Test};
@@ -42,9 +41,10 @@ pub(crate) fn tests() -> Vec<Test> {
 }
 
 fn parse(url: &str) -> SqlUrl {
-    StoreUrl::parse(url).expect("a URL").downcast::<SqlUrl>().expect("a database URL").clone()
+    leasehold::parse_url(url).expect("a URL").downcast::<SqlUrl>().expect("a database URL").clone()
 }
 
 fn check_lease_sql(url: &str) -> String {
-    leasehold::fencing::sql::check_lease_sql(&url.parse().expect("a URL")).expect("a query")
+    let url = leasehold::parse_url(url).expect("a URL");
+    leasehold::fencing::sql::check_lease_sql(&url).expect("a query")
 }

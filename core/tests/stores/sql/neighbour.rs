@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use futures_util::future::join_all;
-use leasehold::internal::{REQUEST_TIMEOUT, SqlStore};
+use leasehold::internal::SqlStore;
+use leasehold::raw::limits::REQUEST_TIMEOUT;
 use leasehold::{ErrorKind, ForceReleaseOptions, ForceReleaseResult, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::{Deployment, join};

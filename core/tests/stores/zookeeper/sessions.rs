@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use leasehold::{ErrorKind, Name, Owner, StoreUrl, block_on};
+use leasehold::{ErrorKind, Name, Owner, block_on};
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::ZooKeeperEnsemble;
 
@@ -107,7 +107,7 @@ fn expire_entry(
     name: &Name,
 ) -> std::sync::Arc<dyn leasehold::raw::Store> {
     let env = leasehold::raw::default_env().expect("the runtime starts");
-    let url = StoreUrl::parse(&servers.url()).expect("a URL");
+    let url = leasehold::parse_url(&servers.url()).expect("a URL");
     let store = leasehold::raw::open(&url, &env).expect("a store");
     let kv = store.kv().expect("a key-value API");
     assert!(block_on(kv.compare_and_set(name, 0, b"old", Some(SHORT_TTL))).expect("a response").0);

@@ -9,7 +9,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold::{Client, ReleaseStatus};
+use leasehold::ReleaseStatus;
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, LIBRARIES, Layout, Library, Peer};
 use leasehold_testkit::oracle::{Log, boot_nanos, check_logs};
 use leasehold_testkit::server::{RedisServer, Reply, ServerKind};
@@ -183,7 +183,7 @@ fn run_client(
     group: &Group,
     dir: &Path,
 ) -> Vec<(u64, u64)> {
-    let client = Client::connect(&(server.url() + &config.query)).expect("connect");
+    let client = leasehold::connect(&(server.url() + &config.query)).expect("connect");
     let mut log = Log::open(dir, &format!("leasehold-{index}")).expect("open the oracle log");
     let mut grants = Vec::new();
     for _ in 0..ROUNDS {

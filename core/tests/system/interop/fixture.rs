@@ -65,7 +65,7 @@ impl<'s> InteropFixture<'s> {
             }
         };
         let url = server.url() + &query;
-        let client = Client::connect(&url).expect("connect");
+        let client = leasehold::connect(&url).expect("connect");
         Self { server, library, mode, key, url, name, client }
     }
 

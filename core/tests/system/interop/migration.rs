@@ -6,8 +6,8 @@ use std::sync::mpsc;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-use leasehold::internal::HEARTBEAT_INTERVAL;
 use leasehold::internal::redis::Dialect;
+use leasehold::raw::limits::HEARTBEAT_INTERVAL;
 use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{BatchMode, RenewResponse};
 use leasehold::{
@@ -46,7 +46,7 @@ impl<'s> KeyPair<'s> {
     fn client(&self, dual: bool) -> Client {
         let option = if dual { format!("&dual={}", self.dialect) } else { String::new() };
         let url = format!("{}?prefix={NEW_PREFIX}{option}", self.server.url());
-        Client::connect(&url).expect("connect")
+        leasehold::connect(&url).expect("connect")
     }
 
     fn exists(&self, key: &str) -> bool {
@@ -262,8 +262,8 @@ pub(super) fn losing_either_key_ends_lease(server: &RedisServer) -> String {
 pub(super) fn no_hand_off_between_layouts(server: &RedisServer) -> String {
     let as_hash = "?dialect=redisson";
     for (first, second, layout) in [("", as_hash, "hash"), (as_hash, "", "string")] {
-        let [holder, waiter] =
-            [first, second].map(|query| Client::connect(&(server.url() + query)).expect("connect"));
+        let [holder, waiter] = [first, second]
+            .map(|query| leasehold::connect(&(server.url() + query)).expect("connect"));
         let lease = acquire(&holder, LONG_TTL);
         let (lock, observer) = (waiter.lock(NAME).ttl(LONG_TTL).wait(LONG_TTL), waiter.clone());
         std::thread::scope(|scope| {

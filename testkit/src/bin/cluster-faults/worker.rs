@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-use leasehold::{Client, Lease, Lock, block_on};
+use leasehold::{Lease, Lock, block_on};
 use leasehold_testkit::oracle::boot_nanos;
 
 /// The URL of the control, in which each client has a store of its own.
@@ -31,7 +31,7 @@ struct Workload {
 }
 
 pub(crate) fn run(me: &str, url: &str) -> ! {
-    let client = Client::connect(url).expect("the URL is valid");
+    let client = leasehold::connect(url).expect("the URL is valid");
     let is_control = url == NO_LOCK;
     let start = |name: String, capacity, ttl, hold| {
         let lock = if capacity == 1 {
@@ -61,7 +61,7 @@ pub(crate) fn run(me: &str, url: &str) -> ! {
     // A process that has just started, and so has never reached the store.
     let new_client = || {
         sleep(Duration::from_secs(2));
-        let client = Client::connect(url).expect("the URL is valid");
+        let client = leasehold::connect(url).expect("the URL is valid");
         client.lock(format!("new-{}", boot_nanos())).wait(Duration::from_secs(60))
     };
     let workload = Workload {

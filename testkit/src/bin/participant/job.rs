@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use leasehold::raw::{BootTime, Clock, Env, Executor, Runtime, Timestamp, default_env};
 use leasehold::recipes::{MissedTicks, Schedule};
-use leasehold::{BoxFuture, Client, ClientOptions, block_on};
+use leasehold::{BoxFuture, ClientOptions, block_on};
 use leasehold_testkit::SeededRandom;
 
 use super::RunResult;
@@ -51,20 +51,22 @@ pub(super) fn run(url: &str, name: &str, skew_ms: i64, log: &str, hang_at: usize
     let skewed = Arc::new(Skewed { real: default_env()?, skew_us: skew_ms * 1000 });
     let random = Arc::new(SeededRandom::new(std::process::id().into()));
     let runtime = Arc::new(Runtime::new(Env::new(Arc::clone(&skewed) as _, random, skewed)));
-    let client = Client::with_options(url, ClientOptions::default().runtime(runtime))?;
+    let client = leasehold::connect_with(url, ClientOptions::default().runtime(runtime))?;
     let job = client.scheduled(name, Schedule::every(Duration::from_millis(100))?);
     let job = job.missed(MissedTicks::All).ttl(Duration::from_secs(4));
     let mut file = std::fs::OpenOptions::new().append(true).open(log)?;
     Ok(block_on(job.run(async |tick| {
         let earlier_runs = std::fs::read_to_string(log)?.matches("start").count();
         file.write_all(
-            format!("start {}\n", leasehold::internal::to_micros(tick.scheduled_at())).as_bytes(),
+            format!("start {}\n", leasehold::raw::sys::wall_time::to_micros(tick.scheduled_at()))
+                .as_bytes(),
         )?;
         if earlier_runs == hang_at {
             std::future::pending::<()>().await;
         }
         file.write_all(
-            format!("end {}\n", leasehold::internal::to_micros(tick.scheduled_at())).as_bytes(),
+            format!("end {}\n", leasehold::raw::sys::wall_time::to_micros(tick.scheduled_at()))
+                .as_bytes(),
         )
     }))?)
 }

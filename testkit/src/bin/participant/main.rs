@@ -44,7 +44,7 @@ fn run() -> RunResult {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let [url, rest @ ..] = &arguments[..] else { return Err(USAGE.into()) };
-    let client = Client::connect(url)?;
+    let client = leasehold::connect(url)?;
     match rest {
         ["lead", name, ttl, value] => lead(&client, name, ttl.parse()?, value),
         ["count", name, count, times] => count_down(&client, name, count.parse()?, times.parse()?),

@@ -1,7 +1,7 @@
 //! A lock's fencing tokens always increase, however the previous lease ended.
 
 use leasehold::ErrorKind;
-use leasehold::internal::rules::MAX_FENCING_TOKEN;
+use leasehold::raw::queue::rules::MAX_FENCING_TOKEN;
 use leasehold::raw::{AcquireRequest, BatchMode};
 
 use crate::cases;

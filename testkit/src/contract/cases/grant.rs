@@ -232,10 +232,10 @@ fn repeated_request_extends_lease(fixture: &mut Fixture<'_>) {
 }
 
 fn max_ttl_is_honored(fixture: &mut Fixture<'_>) {
-    let year = leasehold::internal::MAX_TTL;
+    let year = leasehold::raw::limits::MAX_TTL;
     let request = AcquireRequest {
         ttl: year,
-        lock_delay: leasehold::internal::lock_delay(year),
+        lock_delay: leasehold::raw::limits::lock_delay(year),
         ..fixture.request("year")
     };
     let token = fixture.grant(&request);

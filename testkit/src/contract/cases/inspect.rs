@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use leasehold::internal::MAX_LISTED;
 use leasehold::raw::AcquireRequest;
+use leasehold::raw::MAX_LISTED;
 
 use crate::cases;
 use crate::contract::{Case, Fixture, LOCK_DELAY, TTL, WAITER_TTL};

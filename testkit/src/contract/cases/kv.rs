@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::ErrorKind;
-use leasehold::internal::rules::MAX_FENCING_TOKEN;
+use leasehold::raw::queue::rules::MAX_FENCING_TOKEN;
 use leasehold::raw::{KvEntry, KvStore, WatchResponse};
 
 use crate::cases;

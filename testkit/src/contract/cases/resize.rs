@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::internal::rules::RESIZE_RETENTION;
 use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::queue::rules::RESIZE_RETENTION;
 use leasehold::raw::{AcquireRequest, BatchMode, RenewResponse, ResizeResponse};
 use leasehold::{ErrorKind, LockMode};
 

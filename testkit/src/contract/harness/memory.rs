@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::memory::{MemoryStore, Shared};
 use leasehold::raw::queue::{BackendListener, QueueBackend};
 
 use crate::VirtualRuntime;

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use leasehold::Name;
 use leasehold::internal::{SqlStore, SqlUrl};
 use leasehold::raw::KvStore;
 use leasehold::raw::queue::{BackendListener, QueueBackend};
-use leasehold::{Name, StoreUrl};
 
 use crate::contract::{ClientId, RecordingListener, StoreHarness};
 use crate::server::{SqlConnection, SqlServer};
@@ -43,7 +43,7 @@ impl SqlHarness {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let prefix = format!("case{}_", NEXT.fetch_add(1, Ordering::Relaxed));
         let text = format!("{}?table_prefix={prefix}&sslmode=disable", server.url());
-        let url = StoreUrl::parse(&text).expect("a URL");
+        let url = leasehold::parse_url(&text).expect("a URL");
         let url = url.downcast::<SqlUrl>().expect("a database URL").clone();
         let mut admin = server.connect();
         admin.run(&url.create_tables_sql());

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use leasehold::internal::MemoryStore;
 use leasehold::raw::Runtime;
+use leasehold::raw::memory::MemoryStore;
 use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::ops::LeaseHandle;

@@ -154,7 +154,7 @@ impl<'s> Fixture<'s> {
 
 /// Creates a client with its own connections.
 pub(super) fn connect(url: &str) -> Client {
-    Client::connect(url).expect("create a client")
+    leasehold::connect(url).expect("create a client")
 }
 
 pub(super) fn now() -> BootTime {

@@ -98,7 +98,7 @@ fn batch_of_one_owner_may_exceed_request_timeout(fixture: &Fixture<'_>) {
     let leases = results.into_iter().map(|it| it.expect("request succeeds").expect("acquire"));
     assert_eq!(leases.filter(Lease::is_held).count(), LOCKS);
     assert!(
-        elapsed > leasehold::internal::REQUEST_TIMEOUT,
+        elapsed > leasehold::raw::limits::REQUEST_TIMEOUT,
         "{elapsed:?} is too fast to test the timeout"
     );
 }

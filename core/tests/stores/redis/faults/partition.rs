@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::internal::HANDOFF_TTL;
+use leasehold::raw::limits::HANDOFF_TTL;
 use leasehold::{LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 

@@ -4,7 +4,7 @@
 use std::fmt::{Debug, Write as _};
 use std::sync::{Mutex, PoisonError};
 
-use leasehold::{Client, Error, ErrorKind, StoreUrl, block_on};
+use leasehold::{Client, Error, ErrorKind, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{RedisServer, RedisSetup};
 use tracing::field::{Field, Visit};
@@ -92,10 +92,10 @@ fn assert_debug_redacted(context: &str, value: &impl Debug) {
 fn errors_omit_password(fixture: &Fixture<'_>) {
     let port = fixture.proxy.port();
     let url = |user: &str| format!("redis://{user}:{ENCODED}@127.0.0.1:{port}");
-    let parsed = StoreUrl::parse(&url("locks")).expect("valid URL");
+    let parsed = leasehold::parse_url(&url("locks")).expect("valid URL");
     assert_no_password("the URL", &format!("{parsed} {parsed:?}"));
 
-    let client = Client::connect(&url("locks")).expect("create a client");
+    let client = leasehold::connect(&url("locks")).expect("create a client");
     block_on(client.ping()).expect("the password is correct");
     assert_debug_redacted("the client", &client);
     assert_debug_redacted("the lock", &client.lock("secret"));
@@ -115,7 +115,7 @@ fn errors_omit_password(fixture: &Fixture<'_>) {
             assert_error_redacted(context, &error);
         }
     };
-    let restricted = Client::connect(&url("restricted")).expect("create a client");
+    let restricted = leasehold::connect(&url("restricted")).expect("create a client");
     block_on(restricted.ping()).expect("PING is allowed");
     let error = block_on(restricted.inspect("secret")).expect_err("permission denied");
     assert!(
@@ -123,14 +123,14 @@ fn errors_omit_password(fixture: &Fixture<'_>) {
         "{error}"
     );
     assert_error_redacted("permission denied", &error);
-    let unknown_user = Client::connect(&url("unknown")).expect("create a client");
+    let unknown_user = leasehold::connect(&url("unknown")).expect("create a client");
     assert_fails("a wrong password", &unknown_user, ErrorKind::StoreFailed);
     fixture.proxy.refuse_connections();
-    let unreachable = Client::connect(&url("locks")).expect("create a client");
+    let unreachable = leasehold::connect(&url("locks")).expect("create a client");
     assert_fails("connection refused", &unreachable, ErrorKind::StoreUnavailable);
     fixture.proxy.accept_connections();
     fixture.proxy.set_all(Fault::BlackHole);
-    let blackholed = Client::connect(&url("locks")).expect("create a client");
+    let blackholed = leasehold::connect(&url("locks")).expect("create a client");
     let error = block_on(blackholed.ping()).expect_err("no response");
     assert_error_redacted("no response", &error);
     check_invalid_urls();
@@ -160,12 +160,12 @@ fn check_invalid_urls() {
         "redis://locks:12#c4n4ry@host".to_owned(),
         "locks:x//c4n4ry@host".to_owned(),
     ] {
-        let error = Client::connect(&url).expect_err(&url);
+        let error = leasehold::connect(&url).expect_err(&url);
         assert_error_redacted(&url.replace("n4ry", "…"), &error);
     }
     // A missing CA file is detected on the first connection.
     let url = format!("rediss://locks:{ENCODED}@127.0.0.1:1?ca=/nowhere");
-    let error = block_on(Client::connect(&url).expect("create a client").ping())
+    let error = block_on(leasehold::connect(&url).expect("create a client").ping())
         .expect_err("the CA file is missing");
     assert!(error.message().contains("/nowhere"), "{error}");
     assert_error_redacted("a missing file", &error);
@@ -180,7 +180,7 @@ fn password_echoed_by_server_is_redacted(fixture: &Fixture<'_>) {
         .text();
     assert!(echo.contains("n4ry"), "the server does not echo the password: {echo}");
     let url = format!("redis://locks:{ENCODED}@127.0.0.1:{}?protocol=3", fixture.server.port());
-    let client = Client::connect(&url).expect("create a client");
+    let client = leasehold::connect(&url).expect("create a client");
     for result in [block_on(client.ping()), client.lock("secret").acquire_blocking().map(drop)] {
         let error = result.expect_err("the handshake fails");
         report(&error.to_string());
@@ -256,7 +256,7 @@ fn tls_traffic_has_no_plaintext(fixture: &Fixture<'_>) {
                 ));
             }
         }
-        generate_traffic(&Client::connect(&url).expect("create a client"));
+        generate_traffic(&leasehold::connect(&url).expect("create a client"));
         let stats = proxy.stats();
         assert!(stats.to_server.delivered > 1000, "{stats:?}");
         let seen: Vec<_> = triggers
@@ -285,7 +285,7 @@ fn certificate_from_unknown_ca_is_rejected(fixture: &Fixture<'_>) {
     assert_certificate_rejected(fixture, &url);
     // The system's CA certificates must not validate the server either.
     let error =
-        block_on(Client::connect(&fixture.server.tls_url()).expect("create a client").ping());
+        block_on(leasehold::connect(&fixture.server.tls_url()).expect("create a client").ping());
     assert_error_redacted(
         "the system's CA certificates",
         &error.expect_err("the certificate is invalid"),
@@ -294,7 +294,7 @@ fn certificate_from_unknown_ca_is_rejected(fixture: &Fixture<'_>) {
 
 /// Asserts that the client rejects the certificate before it sends any credentials.
 fn assert_certificate_rejected(fixture: &Fixture<'_>, url: &str) {
-    let client = Client::connect(url).expect("create a client");
+    let client = leasehold::connect(url).expect("create a client");
     for result in [block_on(client.ping()), client.lock("refused").acquire_blocking().map(drop)] {
         let error = result.expect_err("the certificate is invalid");
         report(&error.to_string());

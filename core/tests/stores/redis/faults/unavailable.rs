@@ -238,7 +238,7 @@ fn virtual_time_client(fixture: &Fixture<'_>) -> (VirtualRuntime, Client) {
     let runtime = Arc::new(Runtime::new(virtual_runtime.env()));
     let options = ClientOptions::default().runtime(runtime);
     let url = fixture.proxy.url(&fixture.server.url());
-    (virtual_runtime, Client::with_options(&url, options).expect("create a client"))
+    (virtual_runtime, leasehold::connect_with(&url, options).expect("create a client"))
 }
 
 /// A long-lived holder, such as a leader, may send no other request between renewals.

@@ -1,0 +1,23 @@
+//! What this project's other crates and tests need besides the API. It may change at any time.
+//!
+//! A store must not use it.
+
+pub use crate::lease::Scope;
+pub use crate::options::duration_from_secs;
+pub use crate::runtime::spawn;
+#[cfg(feature = "native")]
+pub use crate::sys::{home::directory as home_directory, host_name};
+#[cfg(feature = "native")]
+pub use crate::watchdog::stop_renewing;
+#[cfg(feature = "manager")]
+pub use crate::{
+    acquire::Precondition,
+    client::close_together,
+    lease::{LockUsage, UsageRegistry},
+    observability::{AuditTarget, LazyMonitor},
+    options::parse_duration,
+};
+
+pub mod redact {
+    pub use crate::redact::{message, value};
+}

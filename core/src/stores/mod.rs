@@ -1,0 +1,12 @@
+//! The stores that are not yet crates of their own.
+
+#[cfg(feature = "etcd")]
+pub(crate) mod etcd;
+pub(crate) mod net;
+pub(crate) mod redis;
+#[cfg(feature = "sql")]
+pub(crate) mod sql;
+#[cfg(feature = "sqlite")]
+pub(crate) mod sqlite;
+#[cfg(feature = "zookeeper")]
+pub(crate) mod zookeeper;

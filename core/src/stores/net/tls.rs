@@ -1,0 +1,210 @@
+//! Builds a rustls configuration from [`TlsOptions`].
+
+use std::error::Error as StdError;
+use std::io;
+use std::sync::Arc;
+
+use leasehold_engine::raw::sys::ForkSafeOnce;
+use leasehold_engine::{Error, ErrorKind, Result};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+
+use super::{TlsOptions, TlsVerify};
+
+/// Reads the files that `options` name, and returns the configuration for one connection.
+pub(crate) fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let certificates = match (&options.ca, options.verify) {
+        (_, TlsVerify::None) => Arc::default(),
+        (Some(path), _) => Arc::new(read_certificates("CA certificates", path)?),
+        (None, _) => system_certificates()?,
+    };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates.iter().cloned());
+    let algorithms = provider.signature_verification_algorithms;
+    let verifier = Verifier { mode: options.verify, certificates, roots, algorithms };
+    let builder = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|cause| Error::new(ErrorKind::Internal, "cannot set up TLS").with_source(cause))?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let Some((certificate, key)) = &options.identity else {
+        return Ok(builder.with_no_client_auth());
+    };
+    let chain = read_certificates("client certificate", certificate)?;
+    // A PEM parser's error may quote the key.
+    let unusable = || unusable_file("private key", key);
+    let pem = std::fs::read(key).map_err(|cause| unusable().with_source(cause))?;
+    let private_key = PrivateKeyDer::from_pem_slice(&pem)
+        .map_err(|_| unusable().with_source("expected an unencrypted key in PEM format"))?;
+    builder.with_client_auth_cert(chain, private_key).map_err(|cause| match cause {
+        rustls::Error::InvalidCertificate(_) => unusable_file("client certificate", certificate)
+            .with_source(format!("reissue it as X.509 version 3 ({cause})")),
+        cause => unusable().with_source(cause),
+    })
+}
+
+/// Returns what to do, if `error` or one of its causes is a failed handshake that a retry cannot fix.
+pub(crate) fn handshake_advice(error: &(dyn StdError + 'static)) -> Option<&'static str> {
+    if let Some(error) = error.downcast_ref::<rustls::Error>() {
+        return advice(error);
+    }
+    // The `source` of an `io::Error` skips the error that it wraps.
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(inner) => handshake_advice(inner),
+        None => handshake_advice(error.source()?),
+    }
+}
+
+fn advice(error: &rustls::Error) -> Option<&'static str> {
+    use rustls::AlertDescription::{
+        BadCertificate, CertificateExpired, CertificateRequired, CertificateUnknown,
+        HandshakeFailure, ProtocolVersion, UnknownCA,
+    };
+    use rustls::CertificateError as Invalid;
+    use rustls::Error::{AlertReceived, InvalidCertificate, PeerIncompatible};
+    Some(match error {
+        InvalidCertificate(Invalid::UnknownIssuer | Invalid::BadSignature) => {
+            "the server's certificate is not signed by a trusted CA; check the certificates, and name \
+             the CA's file in the URL"
+        }
+        InvalidCertificate(Invalid::NotValidForName | Invalid::NotValidForNameContext { .. }) => {
+            "the server's certificate is for another host; connect by a name in its subjectAltName"
+        }
+        InvalidCertificate(
+            Invalid::Expired
+            | Invalid::ExpiredContext { .. }
+            | Invalid::NotValidYet
+            | Invalid::NotValidYetContext { .. },
+        ) => "the server's certificate is not valid at this time; renew it, or correct the clock",
+        InvalidCertificate(_) => {
+            "the server's certificate cannot be used, even without verification if it is X.509 \
+             version 1; reissue it as version 3, with a subjectAltName and not as a CA (`openssl x509 \
+             -req -extfile`), or turn TLS off in the URL"
+        }
+        AlertReceived(
+            BadCertificate | CertificateExpired | CertificateRequired | CertificateUnknown
+            | UnknownCA,
+        ) => "the server requires a valid client certificate; name it and its key in the URL",
+        AlertReceived(HandshakeFailure | ProtocolVersion) | PeerIncompatible(_) => {
+            "the server must offer TLS 1.3, or TLS 1.2 with ECDHE and an AEAD cipher; it may also \
+             require a client certificate"
+        }
+        _ => return None,
+    })
+}
+
+type Certificates = Vec<CertificateDer<'static>>;
+
+/// Returns the operating system's CA certificates.
+pub(crate) fn system_certificates() -> Result<Arc<Certificates>> {
+    static SYSTEM: ForkSafeOnce<Certificates> = ForkSafeOnce::new();
+    SYSTEM.get_or_try_init(|| match crate::stores::net::sys::certificates::load() {
+        certificates if certificates.is_empty() => Err(Error::invalid_input(
+            "found no CA certificates for TLS on this system: specify a file in the store URL",
+        )),
+        certificates => Ok(certificates),
+    })
+}
+
+fn read_certificates(what: &str, path: &str) -> Result<Certificates> {
+    match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+        Ok(certificates) if certificates.is_empty() => {
+            Err(unusable_file(what, path).with_source("the file has no certificate in PEM format"))
+        }
+        result => result.map_err(|cause| unusable_file(what, path).with_source(cause)),
+    }
+}
+
+fn unusable_file(what: &str, path: &str) -> Error {
+    Error::invalid_input(format!("cannot use the {what} in {path:?}"))
+}
+
+#[derive(Debug)]
+struct Verifier {
+    mode: TlsVerify,
+    certificates: Arc<Certificates>,
+    roots: RootCertStore,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        // `openssl req -x509` marks a self-signed certificate as a CA, which webpki rejects for a
+        // server. The handshake still proves that the server has this certificate's key.
+        if self.mode == TlsVerify::None || self.certificates.contains(certificate) {
+            return Ok(ServerCertVerified::assertion());
+        }
+        let (parsed, algorithms) = (ParsedCertificate::try_from(certificate)?, self.algorithms.all);
+        verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &self.roots,
+            intermediates,
+            now,
+            algorithms,
+        )?;
+        if self.mode == TlsVerify::Full {
+            verify_server_name(&parsed, name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// From `openssl x509 -req` without extensions, as in PostgreSQL's manual.
+    const VERSION_1: &str = "\
+-----BEGIN CERTIFICATE-----
+MIIBFjCBvQIUBzrqzE4k+L/0hdRlXeYXhxCgFQ4wCgYIKoZIzj0EAwIwDTELMAkG
+A1UEAwwCZGIwIBcNMjYxMjI5MTgxNDEyWhgPMjEyNjEyMDUxODE0MTJaMA0xCzAJ
+BgNVBAMMAmRiMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEYAAPhuVl9KTdx7z0
+YqcSBBQtz+J6VhfJhaNvu5Pau2NLYbnc2qI5NCSd7EVo+HXgMZxMpynCxj+r2Dc0
+ix/ySDAKBggqhkjOPQQDAgNIADBFAiAfMb8ZJZ4n0r7mjswP8ePIu1+PXtKhB8ST
+RJ7t3sFVewIhAPvZbTzTF7fEOm1bgpLI3ZTE96kWSVZj1XtWJ92l1QIs
+-----END CERTIFICATE-----
+";
+
+    #[test]
+    fn a_version_1_certificate_is_explained() {
+        let certificate = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
+        let error = io::Error::other(ParsedCertificate::try_from(&certificate).err().unwrap());
+        assert!(handshake_advice(&error).unwrap().contains("reissue it as version 3"));
+        assert_eq!(handshake_advice(&io::Error::from(io::ErrorKind::ConnectionReset)), None);
+    }
+}

@@ -1,0 +1,150 @@
+//! The scripts that run on each node, and their replies.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use leasehold_engine::raw::issued_token;
+use leasehold_engine::{HolderInfo, LockMode, LostReason};
+use redis::Value;
+
+use crate::stores::redis::codec::{decode_client, duration, int, list, status, text};
+use crate::stores::redis::scripts::Script;
+
+/// All scripts are idempotent, so they are sent again if a connection fails.
+pub(super) struct Scripts {
+    pub(super) vote: Arc<Script>,
+    pub(super) confirm: Arc<Script>,
+    pub(super) abort: Arc<Script>,
+    pub(super) renew: Arc<Script>,
+    pub(super) repair: Arc<Script>,
+    pub(super) release: Arc<Script>,
+    pub(super) transfer: Arc<Script>,
+    pub(super) inspect: Arc<Script>,
+    pub(super) force_release: Arc<Script>,
+}
+
+impl Scripts {
+    pub(super) fn new() -> Self {
+        let (common, node) = (include_str!("../lua/common.lua"), include_str!("lua/node.lua"));
+        macro_rules! script {
+            ($name:literal) => {
+                Arc::new(Script::new(
+                    $name,
+                    &[common, node, include_str!(concat!("lua/", $name, ".lua"))],
+                    true,
+                ))
+            };
+        }
+        Self {
+            vote: script!("vote"),
+            confirm: script!("confirm"),
+            abort: script!("abort"),
+            renew: script!("renew"),
+            repair: script!("repair"),
+            release: script!("release"),
+            transfer: script!("transfer"),
+            inspect: script!("inspect"),
+            force_release: script!("force_release"),
+        }
+    }
+}
+
+/// One node's reply to a script.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) enum Reply {
+    /// The node votes for the attempt. `confirmed` means that an earlier round stored this token.
+    Vote { token: u64, confirmed: bool },
+    /// The attempt holds a lease on the node.
+    Held(NodeLease),
+    /// The key belongs to the owner with this id.
+    Busy { id: String, holder: HolderInfo },
+    /// The attempt has no lease on the node.
+    Lost(LostReason),
+    /// The attempt has ended.
+    Cancelled,
+    /// The attempt had the key until this request.
+    Released,
+    /// The attempt did not have the key.
+    NotHeld,
+    /// The key is free.
+    Free,
+    /// The node has restarted, and votes again after this time.
+    Quarantined(Duration),
+}
+
+/// What another node needs to store a copy of a lease.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct NodeLease {
+    pub(super) token: u64,
+    pub(super) client: String,
+}
+
+/// A node's identity and time.
+pub(super) struct Report<'a> {
+    /// Empty if the script has not read it.
+    pub(super) run_id: &'a str,
+    pub(super) clock_us: u64,
+}
+
+impl Reply {
+    /// Returns the reply, and what the node has reported about itself.
+    pub(super) fn parse(value: &Value) -> Option<(Report<'_>, Self)> {
+        let [run_id, clock_us, reply] = list(value)? else { return None };
+        let report = Report { run_id: text(run_id)?, clock_us: int(clock_us)? };
+        let reply = match status(reply)? {
+            ("vote", [token, confirmed]) => {
+                Self::Vote { token: int(token)?, confirmed: *confirmed == Value::Int(1) }
+            }
+            ("held", [token, client]) => {
+                Self::Held(NodeLease { token: int(token)?, client: text(client)?.to_owned() })
+            }
+            ("busy", [id, fields @ ..]) => {
+                Self::Busy { id: text(id)?.to_owned(), holder: parse_holder(fields)? }
+            }
+            ("lost", [reason]) => Self::Lost(
+                LostReason::ALL.iter().copied().find(|it| Some(it.code()) == text(reason))?,
+            ),
+            ("cancelled", []) => Self::Cancelled,
+            ("released", []) => Self::Released,
+            ("not_held", []) => Self::NotHeld,
+            ("free", []) => Self::Free,
+            ("quarantined", [remaining]) => Self::Quarantined(duration(remaining)?),
+            _ => return None,
+        };
+        Some((report, reply))
+    }
+
+    /// Returns whether the node has reserved its key for the attempt, or has granted it a lease.
+    pub(super) fn is_vote(&self) -> bool {
+        matches!(self, Self::Vote { .. } | Self::Held(_))
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        matches!(self, Self::Busy { .. })
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        matches!(self, Self::Lost(_))
+    }
+}
+
+fn parse_holder(fields: &[Value]) -> Option<HolderInfo> {
+    match fields {
+        [ttl] => Some(HolderInfo::foreign(duration(ttl), "held by another library")),
+        [ttl, token, lock_delay, client] => {
+            let (client_info, owner) = decode_client(client);
+            let store_ttl = duration(ttl).unwrap_or(Duration::MAX);
+            let fencing_token = issued_token(int(token)?);
+            let mut holder = HolderInfo::default();
+            holder.mode = LockMode::Exclusive;
+            holder.fencing_token = fencing_token;
+            holder.remaining_ttl = store_ttl.saturating_sub(duration(lock_delay)?);
+            holder.store_ttl = store_ttl;
+            holder.provisional = fencing_token.is_none();
+            holder.owner = owner;
+            holder.client_info = client_info;
+            Some(holder)
+        }
+        _ => None,
+    }
+}

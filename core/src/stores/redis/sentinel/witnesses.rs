@@ -1,0 +1,301 @@
+//! Chooses the primary from what the Sentinels and replicas report, and records when it was confirmed.
+//!
+//! A failover needs the votes of a majority of all Sentinels, and promotes a replica. A primary is
+//! therefore *confirmed* if such a majority names it, or if every replica is still a replica. Either
+//! is enough, so that the loss of only the Sentinels, or of only replicas, ends no lease. A report
+//! counts from the time its request was sent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use leasehold_engine::raw::BootTime;
+use leasehold_engine::{Error, Result};
+
+use super::report::{Primary, View};
+use crate::stores::redis::Address;
+use crate::stores::redis::discovery::REFRESH_TIMEOUT;
+use crate::stores::redis::url::format_address;
+
+/// How long to wait for the listed Sentinels before also asking other servers, and between tries.
+pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(50);
+/// How long a new client waits for a majority of the listed Sentinels once one has responded.
+const MAJORITY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A server that can tell whether the primary has been replaced.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Witness {
+    /// A Sentinel in the URL.
+    Listed(Address),
+    /// A Sentinel that another one has named.
+    Discovered(Address),
+    Replica(Address),
+}
+
+impl Witness {
+    pub(super) fn address(&self) -> &Address {
+        let (Self::Listed(address) | Self::Discovered(address) | Self::Replica(address)) = self;
+        address
+    }
+
+    pub(super) fn is_listed(&self) -> bool {
+        matches!(self, Self::Listed(_))
+    }
+
+    pub(super) fn is_replica(&self) -> bool {
+        matches!(self, Self::Replica(_))
+    }
+}
+
+impl fmt::Display for Witness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let role = if self.is_replica() { "replica" } else { "Sentinel" };
+        write!(f, "{role} {}", format_address(self.address()))
+    }
+}
+
+/// The requests to one witness.
+#[derive(Default)]
+struct Status {
+    /// When the last request was sent.
+    asked_at: Option<BootTime>,
+    in_flight: bool,
+    /// Why the last completed request failed.
+    error: Option<Error>,
+    /// When the last successful request was sent.
+    reported_at: Option<BootTime>,
+    /// Its result, if the witness is a Sentinel.
+    view: Option<View>,
+}
+
+/// What a client knows about a service.
+#[derive(Default)]
+pub(super) struct Witnesses {
+    statuses: BTreeMap<Witness, Status>,
+    listed_count: usize,
+    /// The number of all Sentinels, including those that this client cannot reach.
+    sentinel_count: usize,
+    has_hidden_replicas: bool,
+    first_view_at: Option<BootTime>,
+    primary: Option<Primary>,
+}
+
+impl Witnesses {
+    pub(super) fn new(listed: &[Address]) -> Self {
+        let status = |address: &Address| (Witness::Listed(address.clone()), Status::default());
+        let statuses: BTreeMap<_, _> = listed.iter().map(status).collect();
+        let count = statuses.len();
+        Self { statuses, listed_count: count, sentinel_count: count, ..Self::default() }
+    }
+
+    pub(super) fn primary(&self) -> Option<&Primary> {
+        self.primary.as_ref()
+    }
+
+    /// Returns the number of all Sentinels.
+    pub(super) fn sentinel_count(&self) -> usize {
+        self.sentinel_count
+    }
+
+    pub(super) fn all(&self) -> Vec<Witness> {
+        self.statuses.keys().cloned().collect()
+    }
+
+    pub(super) fn has_replicas(&self) -> bool {
+        self.has_hidden_replicas || self.statuses.keys().any(Witness::is_replica)
+    }
+
+    pub(super) fn contains(&self, witness: &Witness) -> bool {
+        self.statuses.contains_key(witness)
+    }
+
+    /// Returns the witnesses whose last request failed or has been unanswered for a while.
+    pub(super) fn failures(&self, now: BootTime) -> impl Iterator<Item = (&Witness, Error)> {
+        let failed = self.statuses.iter().filter(move |(_, status)| status.is_failing(now));
+        failed.map(|(witness, status)| {
+            (witness, status.error.clone().unwrap_or_else(Error::no_response))
+        })
+    }
+
+    /// Returns whether the listed Sentinels are enough to confirm the primary.
+    fn listed_suffice(&self, now: BootTime) -> bool {
+        let usable =
+            |witness: &Witness, status: &Status| witness.is_listed() && !status.is_failing(now);
+        self.named_by_majority(usable).is_some()
+    }
+
+    /// Starts a request to each `selected` witness that needs one for a report no older than `since`.
+    /// Only the listed Sentinels are asked as long as they suffice.
+    pub(super) fn begin_requests(
+        &mut self,
+        now: BootTime,
+        since: BootTime,
+        selected: impl Fn(&Witness) -> bool,
+    ) -> Vec<Witness> {
+        let listed_suffice = self.listed_suffice(now);
+        let mut begun = Vec::new();
+        for (witness, status) in &mut self.statuses {
+            let is_needed = witness.is_listed() || !listed_suffice;
+            let is_due = status.asked_at.is_none_or(|at| at < since || at + HEDGE_DELAY <= now);
+            if is_needed && is_due && !status.in_flight && selected(witness) {
+                status.asked_at = Some(now);
+                status.in_flight = true;
+                begun.push(witness.clone());
+            }
+        }
+        begun
+    }
+
+    /// Returns whether every witness has completed a request that was sent at `since` or later.
+    pub(super) fn all_completed(&self, since: BootTime) -> bool {
+        self.statuses.values().all(|status| !status.in_flight && status.asked_at >= Some(since))
+    }
+
+    /// Records the result of a request that was sent at `sent`. A replica has no view.
+    pub(super) fn record(
+        &mut self,
+        witness: &Witness,
+        sent: BootTime,
+        now: BootTime,
+        result: Result<Option<View>>,
+    ) {
+        let Some(status) = self.statuses.get_mut(witness) else { return };
+        status.in_flight = false;
+        match result {
+            Ok(view) => {
+                status.error = None;
+                status.reported_at = Some(sent);
+                status.view = view;
+            }
+            Err(error) => status.error = Some(error),
+        }
+        self.update(now);
+    }
+
+    /// Returns when the current primary was last known not to have been replaced.
+    pub(super) fn confirmed_at(&self, now: BootTime) -> Option<BootTime> {
+        let by_sentinels = self.named_by_majority(|_, _| true);
+        if self.has_replicas() {
+            return by_sentinels.max(self.confirmed_by_replicas());
+        }
+        // A primary without replicas cannot be replaced. A minority's word for that is not enough,
+        // because a Sentinel that was started during a partition has never seen the replicas.
+        by_sentinels.map(|_| now)
+    }
+
+    /// Returns whether a majority of all Sentinels is about to replace the primary.
+    pub(super) fn expects_failover(&self, now: BootTime) -> bool {
+        let expects = |_: &Witness, status: &Status| {
+            status.is_recent(now) && status.view.as_ref().is_some_and(|view| view.expects_failover)
+        };
+        self.named_by_majority(expects).is_some()
+    }
+
+    /// Returns when a majority of all Sentinels last named the primary, counting those `selected`.
+    fn named_by_majority(&self, selected: impl Fn(&Witness, &Status) -> bool) -> Option<BootTime> {
+        let mut by_sentinel = BTreeMap::new();
+        for (witness, status) in &self.statuses {
+            if let Some(view) = &status.view
+                && let Some(identity) = identity(witness, view)
+                && Some(&view.primary) == self.primary.as_ref()
+                && selected(witness, status)
+            {
+                let latest = by_sentinel.entry(identity).or_default();
+                *latest = status.reported_at.max(*latest);
+            }
+        }
+        let mut times: Vec<_> = by_sentinel.into_values().collect();
+        times.sort_unstable();
+        times.into_iter().nth_back(self.sentinel_count / 2).flatten()
+    }
+
+    fn confirmed_by_replicas(&self) -> Option<BootTime> {
+        if self.has_hidden_replicas {
+            return None;
+        }
+        let replicas = self.statuses.iter().filter(|(witness, _)| witness.is_replica());
+        replicas.map(|(_, status)| status.reported_at).min().flatten()
+    }
+
+    /// Switches to the primary with the highest epoch. Only a majority of all Sentinels can go back
+    /// to an earlier epoch, as happens when they are set up again.
+    fn update(&mut self, now: BootTime) {
+        let recent = self.statuses.iter().filter(|(_, status)| status.is_recent(now));
+        let views: Vec<_> = recent
+            .filter_map(|(witness, status)| Some((witness.clone(), status.view.clone()?)))
+            .collect();
+        let rank = |primary: &&Primary| {
+            let votes = views.iter().filter(|(_, view)| view.primary == **primary).count();
+            (primary.epoch, votes, Some(*primary) == self.primary.as_ref())
+        };
+        let Some(newest) = views.iter().map(|(_, view)| &view.primary).max_by_key(rank) else {
+            return;
+        };
+        let sentinels: BTreeSet<_> =
+            views.iter().filter_map(|(witness, view)| identity(witness, view)).collect();
+        let has_majority = sentinels.len() > self.sentinel_count / 2;
+        let first_view_at = *self.first_view_at.get_or_insert(now);
+        let is_newer = match &self.primary {
+            Some(current) => current.epoch < newest.epoch,
+            None => {
+                first_view_at + MAJORITY_TIMEOUT <= now || self.all_completed(BootTime::default())
+            }
+        };
+        let is_authoritative = has_majority || is_newer;
+        if is_authoritative {
+            self.primary = Some(newest.clone());
+        }
+        self.update_members(&views, is_authoritative);
+    }
+
+    /// Adds the servers that `views` name. It removes the others only if the views are
+    /// `authoritative`, because a Sentinel that has just started may know none of them.
+    fn update_members(&mut self, views: &[(Witness, View)], authoritative: bool) {
+        let Some(primary) = &self.primary else { return };
+        if authoritative {
+            self.sentinel_count = self.listed_count;
+            self.has_hidden_replicas = false;
+        }
+        let mut members = BTreeSet::new();
+        for (witness, view) in views {
+            let is_unlisted =
+                |address: &&Address| !self.contains(&Witness::Listed((*address).clone()));
+            let sentinels = view.other_sentinels.iter().filter(is_unlisted);
+            members.insert(witness.clone());
+            members.extend(sentinels.cloned().map(Witness::Discovered));
+            if view.primary == *primary {
+                self.sentinel_count = self.sentinel_count.max(view.sentinel_count);
+                self.has_hidden_replicas |= view.hides_replicas;
+                // During a failover, its leader still lists the promoted replica.
+                let replicas = view.replicas.iter().filter(|address| **address != primary.address);
+                members.extend(replicas.cloned().map(Witness::Replica));
+            }
+        }
+        if authoritative {
+            self.statuses.retain(|witness, _| witness.is_listed() || members.contains(witness));
+        }
+        for member in members {
+            self.statuses.entry(member).or_default();
+        }
+    }
+}
+
+/// Returns a key that is equal for all addresses of one Sentinel. A discovered Sentinel without an id
+/// has none, because it may be a listed one under another address.
+fn identity(witness: &Witness, view: &View) -> Option<String> {
+    view.id.clone().or_else(|| witness.is_listed().then(|| format_address(witness.address())))
+}
+
+impl Status {
+    fn is_recent(&self, now: BootTime) -> bool {
+        self.error.is_none() && self.reported_at >= Some(now.before(REFRESH_TIMEOUT))
+    }
+
+    fn is_failing(&self, now: BootTime) -> bool {
+        let is_late = self.in_flight && self.asked_at.is_some_and(|at| at + HEDGE_DELAY <= now);
+        self.error.is_some() || is_late
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,323 @@
+//! The transport for a single server: one connection for requests and notifications, and one for
+//! renewals. Each is opened on demand, and again after it is lost.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use leasehold_engine::raw::runtime::{Backoff, run_unless, timeout_at};
+use leasehold_engine::raw::sys::lock;
+use leasehold_engine::raw::{BootTime, Env};
+use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
+use redis::{Cmd, Pipeline, Value};
+use tokio::sync::Notify;
+
+use super::connection::Connection;
+use super::endpoint::{Endpoint, MAX_CONNECT_TIMEOUT};
+use super::error::Failure;
+use super::handshake::{Handshake, Subscription};
+use super::{
+    ConnectionRole, Connector, FailoverListener, Protocol, PubSub, RedisConfig, Subscriber,
+    Transport,
+};
+
+/// A renewal connection that opened quickly before gets only this long, so that one lost packet
+/// cannot cost a short lease its remaining time.
+const MIN_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// After this long without a connection of its own, a renewal uses the other one.
+const RENEWAL_FALLBACK_DELAY: Duration = Duration::from_millis(100);
+const MIN_RECONNECT_DELAY: Duration = Duration::from_millis(20);
+const MAX_RECONNECT_DELAY: Duration = Duration::from_secs(1);
+
+/// A [`Transport`] to one Redis server, built on the `redis` crate.
+pub struct Standalone {
+    requests: Arc<Slot>,
+    renewals: Arc<Slot>,
+}
+
+/// Holds the current connection of one role.
+struct Slot {
+    endpoint: Arc<Endpoint>,
+    role: ConnectionRole,
+    subscription: OnceLock<Subscription>,
+    /// The slot whose connection must lead to the same server as this one's.
+    follower: Option<Arc<Slot>>,
+    /// Whether the connection was closed because the server rejected writes.
+    demoted: AtomicBool,
+    state: Mutex<State>,
+    changed: Notify,
+}
+
+struct State {
+    status: Status,
+    backoff: Backoff,
+    connect_timeout: Duration,
+}
+
+enum Status {
+    Idle,
+    Connecting,
+    /// Requests fail with this error until the time of the next try.
+    Failed(Error, BootTime),
+    Open(Arc<Connection>),
+    Closed,
+}
+
+impl Standalone {
+    /// Creates a transport that connects through `connector` on first use.
+    #[must_use]
+    pub fn new(connector: Arc<dyn Connector>, env: &Env, config: &RedisConfig) -> Self {
+        let endpoint = Arc::new(Endpoint::new(connector, env, config));
+        let renewals = Slot::new(&endpoint, ConnectionRole::Renewal, None);
+        let requests = Slot::new(&endpoint, ConnectionRole::Requests, Some(Arc::clone(&renewals)));
+        Self { requests, renewals }
+    }
+
+    /// Closes the current connections, which fails their requests. Later requests open new ones.
+    pub(super) fn disconnect(&self) {
+        for slot in [&self.requests, &self.renewals] {
+            slot.current().inspect(|connection| connection.closed.cancel());
+        }
+    }
+
+    /// A server that accepts no new connections may still serve the existing one.
+    async fn renewal_connection(&self) -> Result<Arc<Connection>> {
+        let env = &self.renewals.endpoint.env;
+        let own = timeout_at(env, env.now() + RENEWAL_FALLBACK_DELAY, self.renewals.get()).await;
+        match own {
+            Some(Ok(connection)) => Ok(connection),
+            Some(Err(error)) => self.requests.usable().await.ok_or(error),
+            None => match self.requests.usable().await {
+                Some(connection) => Ok(connection),
+                None => self.renewals.get().await,
+            },
+        }
+    }
+}
+
+impl Transport for Standalone {
+    fn send(&self, role: ConnectionRole, commands: Vec<Cmd>) -> BoxFuture<'_, Result<Vec<Value>>> {
+        Box::pin(async move {
+            if commands.is_empty() {
+                return Ok(Vec::new());
+            }
+            let connection = match role {
+                ConnectionRole::Requests => self.requests.get().await?,
+                ConnectionRole::Renewal => self.renewal_connection().await?,
+            };
+            let mut pipeline = Pipeline::with_capacity(commands.len());
+            for command in commands {
+                pipeline.add_command(command);
+            }
+            let replies = connection.send(&pipeline).await?;
+            let read_only =
+                replies.iter().any(|reply| Failure::of(reply) == Some(Failure::ReadOnly));
+            if read_only && !connection.closed.is_cancelled() {
+                self.requests.leave_demoted_server();
+                self.renewals.leave_demoted_server();
+            }
+            Ok(replies)
+        })
+    }
+
+    fn subscribe(&self, channel: &str, subscriber: Arc<dyn Subscriber>) -> PubSub {
+        let _ = self.requests.subscription.set((channel.to_owned(), subscriber));
+        PubSub::Counted
+    }
+
+    fn on_failover(&self, listener: FailoverListener) {
+        let _ = self.requests.endpoint.failover_listener.set(listener);
+    }
+
+    fn is_restricted(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let protocol = &self.requests.endpoint.protocol;
+            if protocol.get().is_none() {
+                self.requests.get().await?;
+            }
+            Ok(protocol.get() == Some(&Protocol::Resp2))
+        })
+    }
+
+    fn last_response_at(&self) -> BootTime {
+        // The handshake of a new connection is no progress for a request on the previous one.
+        let last_read =
+            |it: Arc<Connection>| Some(it.activity().last_read).filter(|at| *at > it.opened_at);
+        self.requests.current().and_then(last_read).unwrap_or_default()
+    }
+
+    fn close(&self) {
+        for slot in [&self.requests, &self.renewals] {
+            let previous = std::mem::replace(&mut lock(&slot.state).status, Status::Closed);
+            if let Status::Open(connection) = previous {
+                connection.closed.cancel();
+            }
+            slot.changed.notify_waiters();
+        }
+        self.requests.endpoint.connector.close();
+    }
+}
+
+impl Drop for Standalone {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Slot {
+    fn new(
+        endpoint: &Arc<Endpoint>,
+        role: ConnectionRole,
+        follower: Option<Arc<Self>>,
+    ) -> Arc<Self> {
+        let state = State {
+            status: Status::Idle,
+            backoff: new_backoff(),
+            connect_timeout: MAX_CONNECT_TIMEOUT,
+        };
+        Arc::new(Self {
+            endpoint: Arc::clone(endpoint),
+            role,
+            subscription: OnceLock::new(),
+            follower,
+            demoted: AtomicBool::new(false),
+            state: Mutex::new(state),
+            changed: Notify::new(),
+        })
+    }
+
+    fn current(&self) -> Option<Arc<Connection>> {
+        match &lock(&self.state).status {
+            Status::Open(connection) => Some(Arc::clone(connection)),
+            _ => None,
+        }
+    }
+
+    async fn usable(&self) -> Option<Arc<Connection>> {
+        let connection = self.current()?;
+        connection.is_usable().await.then_some(connection)
+    }
+
+    /// Returns the connection, opening one if necessary.
+    async fn get(self: &Arc<Self>) -> Result<Arc<Connection>> {
+        let mut waited = false;
+        loop {
+            if let Some(connection) = self.usable().await {
+                return Ok(connection);
+            }
+            let changed = self.changed.notified();
+            if self.ensure_connecting(waited)? {
+                changed.await;
+                waited = true;
+            }
+        }
+    }
+
+    /// Starts connecting unless there is a connection, and returns whether a try is in progress. A
+    /// caller that has `waited` for one gets its error.
+    fn ensure_connecting(self: &Arc<Self>, waited: bool) -> Result<bool> {
+        let mut state = lock(&self.state);
+        match &state.status {
+            Status::Closed => return Err(Error::closed()),
+            Status::Connecting => return Ok(true),
+            Status::Open(connection) if !connection.closed.is_cancelled() => return Ok(false),
+            Status::Failed(error, retry_at) if waited || self.endpoint.env.now() < *retry_at => {
+                return Err(error.clone());
+            }
+            _ => state.status = Status::Connecting,
+        }
+        let timeout = state.connect_timeout;
+        drop(state);
+        // In a task of its own, so that a cancelled caller does not abort it for the others.
+        self.endpoint.spawn(self.role, Arc::clone(self).run(timeout));
+        Ok(true)
+    }
+
+    /// Opens a connection, and reports its loss.
+    async fn run(self: Arc<Self>, timeout: Duration) {
+        let env = &self.endpoint.env;
+        let started = env.now();
+        let result = self.open(started + timeout).await;
+        let closed = result.as_ref().ok().map(|connection| connection.closed.clone());
+        if let (Some(_), Some(follower)) = (&closed, &self.follower) {
+            // The host name may now lead to another server, which alone knows the new leases.
+            follower.current().filter(|it| it.opened_at < started).inspect(|it| it.closed.cancel());
+        }
+        self.finish_connecting(result, env.now().since(started));
+        if let Some(closed) = closed {
+            closed.cancelled().await;
+            self.report_loss();
+        }
+    }
+
+    async fn open(&self, deadline: BootTime) -> Result<Connection> {
+        let Self { endpoint, role, .. } = self;
+        let open = async {
+            let (credentials, subscription) =
+                (endpoint.credentials(*role).await?, self.subscription.get());
+            Handshake { endpoint, role: *role, subscription, credentials }.run().await
+        };
+        let open = run_unless(endpoint.connector.replaced().cancelled_owned(), open);
+        let problem = match timeout_at(&endpoint.env, deadline, open).await {
+            Some(Ok(result)) => return result,
+            Some(Err(())) => "a failover interrupted",
+            None => "timed out",
+        };
+        let message = format!("{problem} connecting to {}", endpoint.config.redacted_url);
+        Err(Error::new(ErrorKind::StoreUnavailable, message))
+    }
+
+    fn report_loss(&self) {
+        let Endpoint { env, config, failover_listener, .. } = &*self.endpoint;
+        let is_open = !matches!(lock(&self.state).status, Status::Closed);
+        if let Some((_, subscriber)) = self.subscription.get() {
+            if is_open {
+                let url = config.redacted_url.clone();
+                env.log(move || tracing::warn!(%url, "connection lost; reconnecting on next use"));
+            }
+            // Waiters would otherwise retry at once, in a loop, against a server that rejects them.
+            if !self.demoted.swap(false, Ordering::AcqRel) {
+                subscriber.on_disconnect();
+            }
+        }
+        // The next connection may reach another server, or one that has restarted.
+        failover_listener.get().filter(|_| is_open).inspect(|listener| listener());
+    }
+
+    fn finish_connecting(&self, result: Result<Connection>, elapsed: Duration) {
+        let mut state = lock(&self.state);
+        match result {
+            _ if matches!(state.status, Status::Closed) => {}
+            Ok(connection) => {
+                (state.status, state.backoff) = (Status::Open(Arc::new(connection)), new_backoff());
+                if self.role == ConnectionRole::Renewal {
+                    state.connect_timeout =
+                        (elapsed * 10).clamp(MIN_CONNECT_TIMEOUT, MAX_CONNECT_TIMEOUT);
+                }
+            }
+            Err(error) => {
+                state.status = Status::Failed(error, state.backoff.next(&self.endpoint.env));
+                state.connect_timeout = (state.connect_timeout * 2).min(MAX_CONNECT_TIMEOUT);
+            }
+        }
+        drop(state);
+        self.changed.notify_waiters();
+    }
+
+    /// Reconnects, because the host name may lead to a new primary. A recent connection is kept,
+    /// which limits the rate of reconnects.
+    fn leave_demoted_server(self: &Arc<Self>) {
+        let now = self.endpoint.env.now();
+        let is_old = |it: &Arc<Connection>| now.since(it.opened_at) > MAX_RECONNECT_DELAY;
+        let Some(connection) = self.current().filter(is_old) else { return };
+        self.demoted.store(true, Ordering::Release);
+        connection.closed.cancel();
+        if self.subscription.get().is_some() {
+            let _ = self.ensure_connecting(false);
+        }
+    }
+}
+
+fn new_backoff() -> Backoff {
+    Backoff::new(MIN_RECONNECT_DELAY, MAX_RECONNECT_DELAY)
+}

@@ -1,0 +1,249 @@
+//! Finds the primary among the URL's hosts, and opens connections to it.
+//!
+//! A primary that is cut off from its synchronous replicas still accepts connections and claims to
+//! be writable, but its commits hang and keep their rows locked. A slow request therefore starts a
+//! search. The client moves only if another host accepts writes and the current one fails to commit,
+//! because the other host may itself be the deposed primary.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::{join_all, select_ok};
+use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
+use leasehold_engine::raw::runtime::{run_unless, timeout_at};
+use leasehold_engine::raw::{Env, ProviderCache, record_if_reply};
+use leasehold_engine::{BoxFuture, CredentialsProvider, Error, ErrorKind, Result};
+use tokio::sync::{Semaphore, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::driver::{Connection, Driver, OnNotification};
+use super::statements::Statements;
+use super::{SqlDialect, SqlUrl};
+
+/// The default time for connecting, divided among the URL's hosts.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+const MIN_HOST_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the other hosts are probed after a request has stalled.
+const SEARCH_DURATION: Duration = REQUEST_TIMEOUT;
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The time in which a primary must accept a connection and commit, once another host is writable.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a connection is used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Requests,
+    /// The watchdog thread drives these connections.
+    Renewals,
+}
+
+/// A connection, and the index of its host in the URL.
+pub(super) struct HostConnection {
+    pub(super) connection: Box<dyn Connection>,
+    pub(super) host: usize,
+}
+
+/// Opens the connections of one client.
+pub(super) struct Connector {
+    driver: Box<dyn Driver>,
+    provider: Option<ProviderCache>,
+    pub(super) sql: Statements,
+    pub(super) env: Env,
+    /// The index of the host that was last found to accept writes.
+    primary: watch::Sender<usize>,
+    searching: AtomicBool,
+    /// A permit for each connection that no longer counts towards its pool, because it has stalled.
+    pub(super) stalled: Semaphore,
+    pub(super) closed: CancellationToken,
+}
+
+impl Connector {
+    pub(super) fn new(
+        url: &SqlUrl,
+        env: &Env,
+        clock: Option<&'static str>,
+        provider: Option<Arc<dyn CredentialsProvider>>,
+    ) -> Arc<Self> {
+        let driver: Box<dyn Driver> = match url.dialect {
+            #[cfg(feature = "postgres")]
+            SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
+            #[cfg(feature = "mysql")]
+            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver { env: env.clone() }),
+            #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
+            _ => unreachable!("the URL of a database without a driver is not parsed"),
+        };
+        Arc::new(Self {
+            driver,
+            provider: provider.map(ProviderCache::new),
+            sql: Statements::new(Arc::new(url.clone()), clock),
+            env: env.clone(),
+            primary: watch::Sender::new(0),
+            searching: AtomicBool::new(false),
+            stalled: Semaphore::new(url.connections.stalled),
+            closed: CancellationToken::new(),
+        })
+    }
+
+    pub(super) fn primary(&self) -> usize {
+        *self.primary.borrow()
+    }
+
+    /// Waits until `host` is no longer the primary.
+    pub(super) async fn replaced(&self, host: usize) {
+        let _ = self.primary.subscribe().wait_for(|primary| *primary != host).await;
+    }
+
+    /// Waits until the primary is neither `first` nor `host`.
+    async fn replaced_by_other(&self, first: usize, host: usize) {
+        let _ = self.primary.subscribe().wait_for(|primary| ![first, host].contains(primary)).await;
+    }
+
+    /// Moves on from a host that has rejected a write although it claimed to accept them.
+    pub(super) fn skip(&self, host: usize) {
+        self.replace_primary(host, (host + 1) % self.sql.url.hosts.len());
+    }
+
+    pub(super) fn spawn(&self, role: Role, task: BoxFuture<'static, ()>) {
+        match role {
+            Role::Requests => self.env.spawn(task),
+            Role::Renewals => self.env.spawn_watchdog(task),
+        }
+    }
+
+    /// Connects to the first host that accepts writes, starting with the last known primary.
+    pub(super) async fn connect(
+        &self,
+        role: Role,
+        on_notification: Option<OnNotification>,
+    ) -> Result<HostConnection> {
+        let url = self.url_with_credentials(role).await?;
+        let first = self.primary();
+        let share = (CONNECT_TIMEOUT / url.hosts.len() as u32).max(MIN_HOST_TIMEOUT);
+        let mut timeout = url.connect_timeout.unwrap_or(share);
+        if role == Role::Renewals {
+            // Connects that hang would fill the pool, and could cost a lease after the outage.
+            timeout = timeout.min(share);
+        }
+        let mut error =
+            Error::new(ErrorKind::StoreUnavailable, format!("timed out connecting to {url}"));
+        for host in (0..url.hosts.len()).map(|offset| (first + offset) % url.hosts.len()) {
+            let connect = self.connect_to(Arc::clone(&url), host, on_notification.clone());
+            // A long `connect_timeout` must not keep a request from a primary that has been found.
+            let connect = run_unless(self.replaced_by_other(first, host), connect);
+            match timeout_at(&self.env, self.env.now() + timeout, connect)
+                .await
+                .and_then(Result::ok)
+            {
+                Some(Ok(connection)) => {
+                    self.replace_primary(first, host);
+                    return Ok(HostConnection { connection, host });
+                }
+                Some(Err(cause)) if cause.kind() == ErrorKind::StoreUnavailable => error = cause,
+                Some(Err(cause)) => return Err(cause),
+                None => {}
+            }
+        }
+        Err(error)
+    }
+
+    /// Returns the number of the URL's hosts that accept writes.
+    pub(super) async fn count_writable_hosts(&self) -> Result<usize> {
+        let url = self.url_with_credentials(Role::Requests).await?;
+        let deadline = self.env.now() + MIN_HOST_TIMEOUT;
+        let connect =
+            |host| timeout_at(&self.env, deadline, self.connect_to(Arc::clone(&url), host, None));
+        let results = join_all((0..url.hosts.len()).map(connect)).await;
+        Ok(results.into_iter().flatten().flatten().count())
+    }
+
+    /// Checks in the background whether the primary has been deposed, and then replaces it.
+    pub(super) fn suspect_primary(self: &Arc<Self>, role: Role) {
+        if self.sql.url.hosts.len() == 1 || self.searching.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        let connector = Arc::clone(self);
+        let search = async move {
+            connector.replace_if_deposed(role).await;
+            connector.searching.store(false, Ordering::Relaxed);
+        };
+        self.spawn(role, Box::pin(search));
+    }
+
+    async fn replace_if_deposed(&self, role: Role) -> Option<()> {
+        let env = &self.env;
+        let suspect = self.primary();
+        let url = self.url_with_credentials(role).await.ok()?;
+        let search = self.find_successor(&url, suspect);
+        let successor = timeout_at(env, env.now() + SEARCH_DURATION, search).await?.ok()?;
+        let commit = timeout_at(env, env.now() + COMMIT_TIMEOUT, self.test_commit(url, suspect));
+        if !matches!(commit.await, Some(Ok(()))) {
+            self.replace_primary(suspect, successor);
+        }
+        Some(())
+    }
+
+    async fn test_commit(&self, url: Arc<SqlUrl>, host: usize) -> Result<()> {
+        let mut connection = self.connect_to(url, host, None).await?;
+        let commit = self.sql.test_commit(self.env.attempt_id());
+        connection.run(&commit).await.map(drop).map_err(|failed| failed.error)
+    }
+
+    /// Probes all hosts except `suspect` concurrently, until one accepts writes.
+    async fn find_successor(&self, url: &Arc<SqlUrl>, suspect: usize) -> Result<usize> {
+        let probe = |host| async move {
+            while let Err(error) = self.connect_to(Arc::clone(url), host, None).await {
+                if error.kind() != ErrorKind::StoreUnavailable {
+                    return Err(error);
+                }
+                self.env.sleep_until(self.env.now() + PROBE_INTERVAL).await;
+            }
+            Ok(host)
+        };
+        let others = (0..url.hosts.len()).filter(|host| *host != suspect);
+        Ok(select_ok(others.map(|host| Box::pin(probe(host)))).await?.0)
+    }
+
+    /// Does nothing if the primary has changed since `old` was read, because that finding is newer.
+    fn replace_primary(&self, old: usize, new: usize) {
+        let replaced = self.primary.send_if_modified(|primary| {
+            let replace = *primary == old && old != new;
+            if replace {
+                *primary = new;
+            }
+            replace
+        });
+        if replaced {
+            let (host, port) = self.sql.url.hosts[new].clone();
+            self.env.log(move || tracing::info!(%host, port, "using another host as the primary"));
+        }
+    }
+
+    async fn url_with_credentials(&self, role: Role) -> Result<Arc<SqlUrl>> {
+        let Some(provider) = &self.provider else { return Ok(Arc::clone(&self.sql.url)) };
+        let credentials = provider.get(&self.env, role == Role::Renewals).await?;
+        let mut url = SqlUrl::clone(&self.sql.url);
+        url.user = credentials.username.unwrap_or(url.user);
+        url.password = Some(credentials.password);
+        url.password_file = None;
+        Ok(Arc::new(url))
+    }
+
+    async fn connect_to(
+        &self,
+        url: Arc<SqlUrl>,
+        host: usize,
+        on_notification: Option<OnNotification>,
+    ) -> Result<Box<dyn Connection>> {
+        let connection = self.driver.connect(url, host, on_notification).await;
+        record_if_reply(&self.env, &connection);
+        let mut connection = connection?;
+        // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
+        let read_only = connection.run(self.sql.if_read_only()).await;
+        if !read_only.map_err(|failed| failed.error)?.is_empty() {
+            let message = format!("{} is read-only: connect to the primary", self.sql.url);
+            return Err(Error::new(ErrorKind::StoreUnavailable, message));
+        }
+        Ok(connection)
+    }
+}

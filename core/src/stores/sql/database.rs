@@ -1,0 +1,186 @@
+//! Runs the state machine in a transaction, on as much of each queue as it needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use leasehold_engine::raw::queue::rules::HandOff;
+use leasehold_engine::raw::{AttemptId, Timestamp};
+use leasehold_engine::{Error, ErrorKind, LockInfo, Name, Result};
+
+use super::connector::Connector;
+use super::driver::{Failure, SqlError};
+use super::lock_row::LockRows;
+use super::merge::Merged;
+use super::notify::{Notifier, grant_message};
+use super::pool::{Pool, Response, Urgency};
+use super::statements::{TIME_ZERO, Table};
+
+/// How many waiters a transaction loads from the head of a queue at first.
+const HEAD_LEN: usize = 8;
+/// If it uses them all up, it is repeated with this many times more.
+const HEAD_GROWTH: usize = 64;
+
+/// What the requests of one client share. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct Database {
+    pub(super) connector: Arc<Connector>,
+    pub(super) requests: Arc<Pool>,
+    pub(super) notifier: Arc<Notifier>,
+    pub(super) merged: Arc<Merged>,
+}
+
+/// What a transaction reads, and how it is sent.
+pub(super) struct Plan<T> {
+    /// The locks, each with the attempts whose waiters are needed wherever they are in the queue.
+    pub(super) locks: BTreeMap<Name, Vec<AttemptId>>,
+    pub(super) queues: Queues,
+    pub(super) urgency: Urgency,
+    /// Whether a result is committed even if nothing has changed. It may rest on an earlier commit
+    /// that is visible although the synchronous standby never received it.
+    pub(super) must_be_durable: fn(&T) -> bool,
+}
+
+/// How much of its locks' queues an operation needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Queues {
+    None,
+    Head,
+    /// The head, and the number of waiters.
+    HeadAndLength,
+    All,
+}
+
+impl<T> Plan<T> {
+    /// Returns an urgent plan that reads the heads of the queues, and always commits.
+    pub(super) fn of<'a>(
+        attempts: impl IntoIterator<Item = (&'a Name, Option<AttemptId>)>,
+    ) -> Self {
+        let mut locks = BTreeMap::<_, Vec<_>>::new();
+        for (name, attempt) in attempts {
+            locks.entry(name.clone()).or_default().extend(attempt);
+        }
+        Self { locks, queues: Queues::Head, urgency: Urgency::High, must_be_durable: |_| true }
+    }
+}
+
+/// The result of one try of a transaction.
+enum Outcome<T> {
+    Done(T, Vec<HandOff>),
+    /// It was rolled back, because it needs more waiters of these locks.
+    Incomplete(Vec<Name>),
+}
+
+impl Database {
+    /// Runs `operation` in one transaction, and notifies its hand-offs.
+    pub(super) async fn transact<T: Send + 'static>(
+        &self,
+        pool: &Arc<Pool>,
+        plan: Plan<T>,
+        operation: impl Fn(&mut LockRows, Timestamp, &mut Vec<HandOff>) -> Result<T>
+        + Send
+        + Sync
+        + 'static,
+    ) -> Result<Response<T>> {
+        if plan.locks.is_empty() {
+            let value = operation(&mut LockRows::default(), TIME_ZERO, &mut Vec::new())?;
+            return Ok(Response { value, resent: false });
+        }
+        let limit = match plan.queues {
+            Queues::All => i32::MAX as usize,
+            // Most locks of a batch have no queue.
+            Queues::Head | Queues::HeadAndLength if plan.locks.len() == 1 => HEAD_LEN,
+            _ => 0,
+        };
+        let mut limits: BTreeMap<_, _> =
+            plan.locks.keys().map(|name| (name.clone(), limit)).collect();
+        let operation = Arc::new(operation);
+        loop {
+            let Response { value, resent } =
+                self.try_once(pool, &plan, limits.clone(), Arc::clone(&operation)).await?;
+            match value {
+                Outcome::Done(value, handoffs) => {
+                    for handoff in handoffs {
+                        self.notifier
+                            .dispatch(&grant_message(handoff.attempt_id, handoff.fencing_token));
+                    }
+                    return Ok(Response { value, resent });
+                }
+                Outcome::Incomplete(names) => names.into_iter().for_each(|name| {
+                    limits.entry(name).and_modify(|it| *it = HEAD_LEN.max(*it * HEAD_GROWTH));
+                }),
+            }
+        }
+    }
+
+    /// Runs `operation` with at most `limits` waiters from the head of each queue.
+    async fn try_once<T: Send + 'static>(
+        &self,
+        pool: &Arc<Pool>,
+        plan: &Plan<T>,
+        limits: BTreeMap<Name, usize>,
+        operation: Arc<
+            impl Fn(&mut LockRows, Timestamp, &mut Vec<HandOff>) -> Result<T> + Send + Sync + 'static,
+        >,
+    ) -> Result<Response<Outcome<T>>> {
+        let (connector, own_channel) = (Arc::clone(&self.connector), self.notifier.own_channel);
+        let (sql, &Plan { queues, urgency, must_be_durable, .. }) = (&connector.sql, plan);
+        let mut reads = Vec::new();
+        for (name, limit) in limits.iter().filter(|(_, limit)| **limit > 0) {
+            reads.push(sql.read_head(name, *limit, &plan.locks[name]));
+            reads.extend((queues == Queues::HeadAndLength).then(|| sql.count_waiters(name)));
+        }
+        let names = Vec::from_iter(limits.keys().cloned());
+        let first = sql.lock_rows(Table::Locks, &names, &reads);
+        // The second try of a renewal must not wait for the first, whose connection may be dead.
+        let turns = if queues == Queues::None { &[] } else { &names[..] };
+        let decide = move |rows| {
+            let (sql, (mut locks, at)) = (&connector.sql, LockRows::parse(rows)?);
+            if locks.0.len() != limits.len() {
+                return Err(row_was_deleted());
+            }
+            let mut handoffs = Vec::new();
+            let value = operation(&mut locks, at, &mut handoffs)?;
+            let rows = locks.0.iter().filter(|_| queues != Queues::None);
+            let incomplete = rows.filter(|(name, row)| row.needs_more_waiters(limits[*name]));
+            let incomplete: Vec<_> = incomplete.map(|(name, _)| name.clone()).collect();
+            if !incomplete.is_empty() {
+                return Ok((Outcome::Incomplete(incomplete), Some(sql.end(&[]))));
+            }
+            let mut writes = Vec::new();
+            for (name, row) in &mut locks.0 {
+                writes.extend(row.writes(sql, at.now, limits[name] > 0)?);
+            }
+            let remote = handoffs.iter().filter(|it| ![0, own_channel].contains(&it.channel));
+            writes.extend(
+                remote.map(|it| {
+                    sql.notify(it.channel, &grant_message(it.attempt_id, it.fencing_token))
+                }),
+            );
+            let end = if must_be_durable(&value) { sql.commit(&writes) } else { sql.end(&writes) };
+            Ok((Outcome::Done(value, handoffs), Some(end)))
+        };
+        pool.transact(urgency, turns, first, decide).await
+    }
+
+    /// Runs statements that read locks and their waiters, without locking them.
+    pub(super) async fn read(&self, sql: String) -> Result<(LockRows, Timestamp)> {
+        LockRows::parse(self.requests.read(Urgency::Normal, sql).await?)
+    }
+
+    /// Returns snapshots of those of the locks `names` that have a row.
+    pub(super) async fn snapshots(&self, names: &BTreeSet<Name>) -> Result<Vec<LockInfo>> {
+        let sql = &self.connector.sql;
+        let reads = names.iter().flat_map(|name| [sql.read_listed(name), sql.count_waiters(name)]);
+        let condition = sql.name_in(&Vec::from_iter(names.iter().cloned()));
+        let (locks, at) =
+            self.read(sql.read_consistently(&condition, &Vec::from_iter(reads))).await?;
+        Ok(locks.0.values().map(|row| row.snapshot(at.now)).collect())
+    }
+}
+
+/// A sweep can delete a row just before a transaction locks it. The transaction is then repeated.
+pub(super) fn row_was_deleted() -> SqlError {
+    let error =
+        Error::new(ErrorKind::StoreUnavailable, "a row was deleted while it was being locked");
+    SqlError { failure: Failure::Conflict, error }
+}

@@ -1,0 +1,213 @@
+//! The driver for PostgreSQL, on tokio-postgres. It uses only the simple query protocol, which
+//! works behind every connection pooler.
+
+use std::error::Error as _;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use leasehold_engine::raw::runtime::{run_unless, spawn_here};
+use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
+use tokio_postgres::config::{ChannelBinding, SslMode};
+use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
+use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_util::either::Either;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use super::url::is_socket;
+use super::{SqlUrl, passfile};
+use crate::stores::net::sys::socket::UnixStream;
+use crate::stores::net::{TlsOptions, TlsVerify, tcp, tls};
+
+/// If the wait for a synchronous standby is cancelled, `COMMIT` succeeds with only a warning from this
+/// function (`syncrep.c`). The warning has no code of its own, and its text is translated.
+const STANDBY_WAIT_ROUTINE: &str = "SyncRepWaitForLSN";
+
+/// Poolers and proxies use one code for all their errors, so only the text distinguishes them. These are
+/// from pgbouncer, Supavisor and Neon's proxy, in lower case.
+const PROXY_ERRORS: [(&str, Failure); 7] = [
+    ("authentication failed", Failure::Authentication),
+    ("no such user", Failure::Authentication),
+    ("no such database", Failure::Other),
+    ("unsupported startup parameter", Failure::Other),
+    ("max client", Failure::Busy),
+    ("too many connection", Failure::Busy),
+    ("connect to compute node", Failure::Busy),
+];
+
+type Stream = Either<tcp::Socket, tcp::Socket<UnixStream>>;
+
+#[derive(Default)]
+pub(super) struct PostgresDriver {
+    preferred_address: AtomicUsize,
+}
+
+struct PostgresConnection {
+    client: Client,
+    url: Arc<SqlUrl>,
+    /// Whether a commit has returned without the confirmation of the synchronous standby.
+    unreplicated: Arc<AtomicBool>,
+    /// tokio-postgres would keep the socket open until all responses have arrived.
+    _close_on_drop: DropGuard,
+}
+
+impl PostgresDriver {
+    fn config(url: &SqlUrl, password: Option<&String>) -> Config {
+        let mut config = Config::new();
+        config.user(&url.user).dbname(&url.database);
+        config.application_name(url.application_name.as_deref().unwrap_or("leasehold"));
+        config.ssl_mode(match (&url.tls, url.require_tls) {
+            (None, _) => SslMode::Disable,
+            (Some(_), false) => SslMode::Prefer,
+            (Some(_), true) => SslMode::Require,
+        });
+        config.channel_binding(match url.channel_binding.as_deref() {
+            Some("disable") => ChannelBinding::Disable,
+            Some("require") => ChannelBinding::Require,
+            _ => ChannelBinding::Prefer,
+        });
+        if let Some(password) = password {
+            config.password(password);
+        }
+        if let Some(options) = &url.options {
+            config.options(options);
+        }
+        config
+    }
+
+    async fn open(&self, host: &str, port: u16) -> std::io::Result<Stream> {
+        if is_socket(host) {
+            return Ok(Either::Right(tcp::connect_unix(&format!("{host}/.s.PGSQL.{port}")).await?));
+        }
+        Ok(Either::Left(tcp::connect(host, port, &self.preferred_address).await?))
+    }
+
+    fn connect_error(
+        url: &SqlUrl,
+        error: tokio_postgres::Error,
+        no_password: Option<Error>,
+    ) -> Error {
+        // tokio-postgres has no typed errors for these cases.
+        match error.source().map(ToString::to_string).as_deref() {
+            _ if error.as_db_error().is_some() => classify(url, &error).error,
+            Some("server does not support TLS") => driver::tls_not_offered(url),
+            Some("password missing") if let Some(reason) = no_password => reason,
+            Some(cause) if cause.contains("channel binding") => {
+                let message = format!("cannot authenticate to {url}: {cause}");
+                Error::new(ErrorKind::StoreFailed, message)
+            }
+            _ => driver::connect_error(url, error),
+        }
+    }
+}
+
+impl Driver for PostgresDriver {
+    fn connect(
+        &self,
+        url: Arc<SqlUrl>,
+        host: usize,
+        on_notification: Option<OnNotification>,
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
+        Box::pin(async move {
+            let url = &url;
+            let password = driver::password(url)?.map_or_else(|| passfile::password(url, host), Ok);
+            let (host, port) = &url.hosts[host];
+            let unused = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
+            let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused))?;
+            let tls = MakeTlsConnect::<Stream>::make_tls_connect(
+                &mut MakeRustlsConnect::new(tls),
+                // The server offers no TLS on a socket.
+                if is_socket(host) { "localhost" } else { host },
+            )
+            .map_err(|cause| driver::connect_error(url, cause))?;
+            let config = Self::config(url, password.as_ref().ok());
+            let socket = self.open(host, *port).await;
+            let socket = socket.map_err(|cause| driver::connect_error(url, cause))?;
+            let (client, mut connection) = config
+                .connect_raw(socket, tls)
+                .await
+                .map_err(|error| Self::connect_error(url, error, password.err()))?;
+
+            let closed = CancellationToken::new();
+            let notify = on_notification.unwrap_or_else(|| Arc::new(|_| {}));
+            let unreplicated = Arc::<AtomicBool>::default();
+            let warned = Arc::clone(&unreplicated);
+            let drive = async move {
+                while let Some(Ok(message)) =
+                    poll_fn(|context| connection.poll_message(context)).await
+                {
+                    match message {
+                        AsyncMessage::Notification(message) => notify(Some(message.payload())),
+                        // It is received before the end of the response that it belongs to.
+                        AsyncMessage::Notice(notice)
+                            if notice.routine() == Some(STANDBY_WAIT_ROUTINE) =>
+                        {
+                            warned.store(true, Ordering::SeqCst);
+                        }
+                        _ => {}
+                    }
+                }
+                notify(None);
+            };
+            // In this order, an idle connection first sends `Terminate`, and the server logs no error.
+            let drive = run_unless(drive, closed.clone().cancelled_owned());
+            spawn_here(async { drive.await.unwrap_or(()) });
+            let (url, _close_on_drop) = (Arc::clone(url), closed.drop_guard());
+            Ok(Box::new(PostgresConnection { client, url, unreplicated, _close_on_drop }) as _)
+        })
+    }
+}
+
+impl Connection for PostgresConnection {
+    fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
+        Box::pin(async move {
+            let messages = self.client.simple_query(sql).await;
+            let messages = messages.map_err(|error| classify(&self.url, &error))?;
+            if self.unreplicated.swap(false, Ordering::SeqCst) {
+                let warning = "the commit might not have been replicated to the standby";
+                return Err(SqlError::from_server(&self.url, Failure::Busy, warning));
+            }
+            let rows = messages.into_iter().filter_map(|message| match message {
+                SimpleQueryMessage::Row(row) => {
+                    let column = |index| row.try_get(index).ok().flatten().map(str::to_owned);
+                    Some((0..row.len()).map(column).collect())
+                }
+                _ => None,
+            });
+            Ok(rows.collect())
+        })
+    }
+}
+
+/// Classifies an error by its SQLSTATE (PostgreSQL manual, appendix A).
+fn classify(url: &SqlUrl, error: &tokio_postgres::Error) -> SqlError {
+    let Some(error) = error.as_db_error() else {
+        let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
+        return SqlError::disconnected(url, cause);
+    };
+    SqlError::from_server(url, failure_of(error.code().code(), error.message()), error.message())
+}
+
+fn failure_of(code: &str, message: &str) -> Failure {
+    let message = message.to_ascii_lowercase();
+    let of_proxy = PROXY_ERRORS.iter().find(|(text, _)| message.contains(text));
+    match (code.get(..2).unwrap_or_default(), code) {
+        (_, "08P01" | "XX000") if let Some((_, failure)) = of_proxy => *failure,
+        // The outcome is unknown, or the session's transaction has been aborted or has timed out.
+        (_, "40003" | "25P02" | "25P03" | "25P04") => Failure::Disconnected,
+        ("40", _) | (_, "72000") => Failure::Conflict,
+        (_, "53100" | "53200") => Failure::OutOfSpace,
+        // Insufficient resources, objects that are locked or closed, and the system's errors.
+        ("53" | "55" | "58", _) | (_, "57014" | "57P03") => Failure::Busy,
+        ("08" | "57", _) => Failure::Disconnected,
+        (_, "25006") => Failure::ReadOnly,
+        // A standby rejects every query if the default isolation level is serializable.
+        (_, "0A000") if message.contains("hot standby") => Failure::ReadOnly,
+        (_, "42P01" | "3F000") => Failure::MissingTable,
+        ("28", _) => Failure::Authentication,
+        (_, "42501") => Failure::Permission,
+        _ => Failure::Other,
+    }
+}

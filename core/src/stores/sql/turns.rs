@@ -1,0 +1,49 @@
+//! Lets a client's requests take turns on each lock's row.
+//!
+//! They would wait for each other in the database anyway, and there each would occupy a connection. A
+//! row that stays locked thus takes one connection per urgency, whatever is asked of it.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use leasehold_engine::Name;
+use leasehold_engine::raw::sys::lock;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+
+/// Rows that no request uses are not forgotten while there are fewer than this.
+const MIN_SWEEP_LEN: usize = 64;
+
+/// The rows that the requests of one urgency use or wait for.
+#[derive(Default)]
+pub(super) struct Turns(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    rows: HashMap<Name, Weak<AsyncMutex<()>>>,
+    sweep_at: usize,
+}
+
+impl Turns {
+    /// Waits for the turn on each of `names`. They must be sorted and distinct, which avoids deadlocks.
+    pub(super) async fn take(&self, names: &[Name]) -> Vec<OwnedMutexGuard<()>> {
+        let mut turns = Vec::with_capacity(names.len());
+        for name in names {
+            turns.push(self.row(name).lock_owned().await);
+        }
+        turns
+    }
+
+    fn row(&self, name: &Name) -> Arc<AsyncMutex<()>> {
+        let state = &mut *lock(&self.0);
+        if let Some(row) = state.rows.get(name).and_then(Weak::upgrade) {
+            return row;
+        }
+        if state.rows.len() >= state.sweep_at.max(MIN_SWEEP_LEN) {
+            state.rows.retain(|_, row| row.strong_count() > 0);
+            state.sweep_at = 2 * state.rows.len();
+        }
+        let row = Arc::default();
+        state.rows.insert(name.clone(), Arc::downgrade(&row));
+        row
+    }
+}

@@ -1,0 +1,61 @@
+//! The owners, permissions and identities of files.
+
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::Path;
+
+use rustix::fs::{Access, AtFlags, CWD, FileType, Mode, OFlags, Stat, accessat, fstat};
+
+/// The device and inode numbers of a file.
+pub(crate) type FileId = (u64, u64);
+
+pub(crate) fn id(path: &Path) -> io::Result<FileId> {
+    fs::metadata(path).map(|found| (found.dev(), found.ino()))
+}
+
+/// Returns options that create a file which only its owner can access.
+pub(crate) fn private_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.mode(0o600);
+    options
+}
+
+pub(crate) fn private_directories() -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(0o700);
+    builder
+}
+
+/// Checks that this process may change a file, or create files in a directory. It opens nothing.
+pub(crate) fn check_writable(path: &Path) -> io::Result<()> {
+    let access = if path.is_dir() { Access::EXEC_OK } else { Access::READ_OK };
+    #[cfg(not(target_os = "android"))]
+    let flags = AtFlags::EACCESS;
+    // Android rejects that flag, and has no programs that change their user.
+    #[cfg(target_os = "android")]
+    let flags = AtFlags::empty();
+    Ok(accessat(CWD, path, access | Access::WRITE_OK, flags)?)
+}
+
+/// Gives a directory to the owner of `model`.
+pub(crate) fn chown_directory_like(model: &Path, directory: &Path) {
+    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW;
+    if let Ok(opened) = rustix::fs::open(directory, flags, Mode::empty()) {
+        chown_like(model, opened);
+    }
+}
+
+/// Gives `file` to the owner of `model`, so that a file that root has created does not lock that owner
+/// out. For other users, this fails harmlessly.
+pub(super) fn chown_like(model: &Path, file: impl AsFd) {
+    // Skip hard links, which could refer to a file anywhere on the file system.
+    let is_safe =
+        |found: Stat| FileType::from_raw_mode(found.st_mode as _).is_dir() || found.st_nlink == 1;
+    if let Ok(model) = fs::metadata(model)
+        && fstat(&file).is_ok_and(is_safe)
+    {
+        let _ = fchown(file, Some(model.uid()), Some(model.gid()));
+    }
+}

@@ -1,0 +1,6 @@
+//! The services of Linux, Android, macOS and iOS.
+
+pub(crate) mod datagram;
+pub(crate) mod file;
+pub(crate) mod lock_file;
+pub(crate) mod volume;

@@ -1,0 +1,39 @@
+//! TLS through `zookeeper-client`, which accepts PEM text but no rustls configuration.
+
+use leasehold_engine::{Error, Result};
+use rustls::crypto::{CryptoProvider, ring};
+use zookeeper_client as zk;
+
+use crate::stores::net::TlsOptions;
+
+/// Makes ring the default provider of rustls, unless the application has chosen one.
+///
+/// `zookeeper-client` enables aws-lc as a second provider. Without a default, rustls then panics in
+/// `ClientConfig::builder`, which the clients of other stores call too.
+pub(crate) fn ensure_crypto_provider() {
+    if CryptoProvider::get_default().is_none() {
+        let _ = ring::default_provider().install_default();
+    }
+}
+
+/// Reads the files that `options` name.
+pub(super) fn configure(connector: zk::Connector, options: &TlsOptions) -> Result<zk::Connector> {
+    let unusable = |path: &str| {
+        Error::invalid_input(format!("cannot use {path:?}, named in the ZooKeeper URL"))
+    };
+    let read = |path: &str| {
+        std::fs::read_to_string(path).map_err(|cause| unusable(path).with_source(cause))
+    };
+    let mut tls = zk::TlsOptions::new();
+    if let Some(ca) = &options.ca {
+        tls = tls.with_pem_ca(&read(ca)?).map_err(|cause| unusable(ca).with_source(cause))?;
+    }
+    if let Some((cert, key)) = &options.identity {
+        // A PEM parser's error may quote the key.
+        let expected = "expected a certificate and its unencrypted key in PEM format";
+        tls = tls
+            .with_pem_identity(&read(cert)?, &read(key)?)
+            .map_err(|_| unusable(key).with_source(expected))?;
+    }
+    Ok(connector.with_tls(tls))
+}

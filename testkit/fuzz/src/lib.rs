@@ -1,0 +1,53 @@
+//! Fuzz targets for the parsers. `testkit/fuzz/README.md` explains how to run them.
+//!
+//! The target of a private parser is in that parser's crate, behind the feature `fuzz`. A unit test runs
+//! all targets on their seeds, so that both keep up with the code.
+
+mod config;
+mod url;
+
+use leasehold::fencing::http::{format_header, parse_header};
+use leasehold::internal::fuzz::{redis, redlock, sql, zookeeper};
+use leasehold_engine::fuzz as engine;
+
+/// Parses an input, and returns whether it was accepted. Panics if a property does not hold.
+pub type Target = fn(&str) -> bool;
+
+/// The targets, each with the name of its file in `testkit/fuzz/seeds`.
+pub const TARGETS: &[(&str, Target)] = &[
+    ("config", config::parse),
+    ("cron", engine::cron),
+    ("password", url::password),
+    ("redis", redis::replies),
+    ("redlock", redlock::reply),
+    ("sql", sql::row),
+    ("ticket", engine::ticket),
+    ("url", url::parse),
+    ("values", values),
+    ("zookeeper", zookeeper::nodes),
+];
+
+/// Durations, fencing headers and `traceparent` headers round-trip.
+fn values(input: &str) -> bool {
+    let header = parse_header(input).inspect(|(name, token)| {
+        assert_eq!(parse_header(&format_header(name, *token)).ok(), Some((name.clone(), *token)));
+    });
+    engine::duration_or_trace_parent(input) || header.is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A rejected seed would leave the fuzzer outside the code that it was written for.
+    #[test]
+    fn every_seed_is_accepted() {
+        let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds");
+        assert_eq!(dir.read_dir().unwrap().count(), TARGETS.len(), "one file for each target");
+        for (name, target) in TARGETS {
+            for seed in std::fs::read_to_string(dir.join(format!("{name}.txt"))).unwrap().lines() {
+                assert!(target(&seed.replace("\\n", "\n")), "{name} rejects {seed}");
+            }
+        }
+    }
+}
