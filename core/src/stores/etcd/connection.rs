@@ -16,13 +16,13 @@ use leasehold_engine::raw::session::{Task, spawn_shared};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{Env, record_if_reply};
 use leasehold_engine::{Error, ErrorKind, Result};
+use leasehold_net::TlsOptions;
+use leasehold_net::tls::{handshake_advice, system_certificates};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
 use super::EtcdUrl;
 use super::error::{convert, convert_login, root_cause};
-use crate::stores::net::TlsOptions;
-use crate::stores::net::tls::{handshake_advice, system_certificates};
 
 /// How long a member may be silent before the next one is tried. The second try gets twice as long.
 const REQUEST_SILENCE: Duration = Duration::from_millis(1500);

@@ -9,9 +9,9 @@ use leasehold_engine::raw::url::{
     write_query,
 };
 use leasehold_engine::raw::{OpenContext, ParsedUrl, Store};
+use leasehold_net::TlsOptions;
 
 use super::EtcdStore;
-use crate::stores::net::TlsOptions;
 
 const STORE: &str = "etcd";
 const DEFAULT_PORT: u16 = 2379;

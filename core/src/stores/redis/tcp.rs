@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
+use leasehold_net::{tcp, tls};
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
 use super::{ByteStream, ConnectionRole, Connector, RedisUrl, Topology};
-use crate::stores::net::{tcp, tls};
 
 /// Connects to the server of one URL.
 pub struct TcpConnector {

@@ -11,11 +11,11 @@ use leasehold_engine::raw::url::{
     credentials, hidden_credentials, redacted, split_hosts, write_query,
 };
 use leasehold_engine::{Error, Result};
+use leasehold_net::TlsOptions;
 use percent_encoding::{AsciiSet, percent_decode_str, utf8_percent_encode};
 use url::Url;
 
 use super::{Dialect, Protocol, RedisConfig, ServerMode};
-use crate::stores::net::TlsOptions;
 
 pub(super) const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
 const PATH_ESCAPES: &AsciiSet = &leasehold_engine::raw::url::PATH_ESCAPES.add(b'@');

@@ -109,7 +109,7 @@ pub(super) fn connect_error(
     url: &SqlUrl,
     cause: impl std::error::Error + Send + Sync + 'static,
 ) -> Error {
-    let (kind, message) = match crate::stores::net::tls::handshake_advice(&cause) {
+    let (kind, message) = match leasehold_net::tls::handshake_advice(&cause) {
         Some(advice) => {
             (ErrorKind::StoreFailed, format!("the TLS handshake with {url} failed: {advice}"))
         }

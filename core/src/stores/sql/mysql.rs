@@ -8,13 +8,13 @@ use std::time::Duration;
 use leasehold_engine::raw::sys::{ForkSafeOnce, lock};
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
+use leasehold_net::{TlsOptions, TlsVerify, tcp, tls};
 use mysql_async::prelude::Queryable;
 use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts, Value};
 
 use super::SqlUrl;
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
 use super::url::is_socket;
-use crate::stores::net::{TlsOptions, TlsVerify, tcp, tls};
 
 /// Overrides the server's defaults. The timeouts are in seconds; see `statements.rs`. The network
 /// timeouts free the rows of a client that stops in the middle of a request or a response.

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use leasehold_engine::raw::runtime::{run_unless, spawn_here};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
+use leasehold_net::sys::socket::UnixStream;
+use leasehold_net::{TlsOptions, TlsVerify, tcp, tls};
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
@@ -18,8 +20,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
 use super::url::is_socket;
 use super::{SqlUrl, passfile};
-use crate::stores::net::sys::socket::UnixStream;
-use crate::stores::net::{TlsOptions, TlsVerify, tcp, tls};
 
 /// If the wait for a synchronous standby is cancelled, `COMMIT` succeeds with only a warning from this
 /// function (`syncrep.c`). The warning has no code of its own, and its text is translated.

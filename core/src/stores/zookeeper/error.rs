@@ -1,10 +1,10 @@
 //! Classifies the errors of `zookeeper-client`.
 
 use leasehold_engine::{Error, ErrorKind};
+use leasehold_net::TlsOptions;
 use zookeeper_client as zk;
 
 use super::ZooKeeperUrl;
-use crate::stores::net::TlsOptions;
 
 /// Converts the error of a request.
 pub(super) fn convert(url: &ZooKeeperUrl, error: zk::Error) -> Error {

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::ZooKeeperUrl;
-use crate::stores::net::tls;
+use leasehold_net::tls;
 
 /// How those three replies begin.
 const REPLIES: [&str; 3] = ["Zookeeper", "This ZooKeeper", "srvr is not"];

@@ -1,10 +1,9 @@
 //! TLS through `zookeeper-client`, which accepts PEM text but no rustls configuration.
 
 use leasehold_engine::{Error, Result};
+use leasehold_net::TlsOptions;
 use rustls::crypto::{CryptoProvider, ring};
 use zookeeper_client as zk;
-
-use crate::stores::net::TlsOptions;
 
 /// Makes ring the default provider of rustls, unless the application has chosen one.
 ///

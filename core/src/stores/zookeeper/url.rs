@@ -9,11 +9,11 @@ use leasehold_engine::raw::url::{
     write_query,
 };
 use leasehold_engine::raw::{OpenContext, ParsedUrl, Store};
+use leasehold_net::TlsOptions;
 use percent_encoding::{percent_decode_str, utf8_percent_encode};
 use url::Url;
 
 use super::ZooKeeperStore;
-use crate::stores::net::TlsOptions;
 
 const STORE: &str = "ZooKeeper";
 const DEFAULT_PORT: u16 = 2181;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use leasehold_engine::raw::quote_truncated;
 use leasehold_engine::raw::url::redacted;
 use leasehold_engine::{Error, Result};
+use leasehold_net::TlsVerify;
 use url::Url;
 
 use super::{
     Address, DEFAULT_WAIT_TIMEOUT, RedisUrl, Topology, format_address, invalid, parse_address,
 };
-use crate::stores::net::TlsVerify;
 use crate::stores::redis::{Dialect, Protocol};
 
 /// These tune another library's pool, timeouts or decoding. They affect neither which keys are locked

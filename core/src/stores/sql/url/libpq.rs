@@ -143,10 +143,10 @@ fn exists(path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stores::net::TlsVerify;
     use crate::stores::sql::SqlUrl;
     use leasehold_engine::Result;
     use leasehold_engine::raw::url::DatabaseScheme;
+    use leasehold_net::TlsVerify;
 
     fn parse(text: &str, variables: &[(&str, &str)]) -> Result<SqlUrl> {
         let variables = variables.iter().map(|&(name, value)| (name.into(), value.into()));

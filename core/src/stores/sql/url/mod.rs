@@ -15,6 +15,7 @@ use leasehold_engine::Result;
 use leasehold_engine::raw::queue::{QueueBackend, QueueStore};
 use leasehold_engine::raw::url::{DatabaseScheme, invalid, redacted, write_query};
 use leasehold_engine::raw::{OpenContext, ParsedUrl, Store, quote_truncated};
+use leasehold_net::TlsOptions;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use self::libpq::LibpqEnvironment;
@@ -25,7 +26,6 @@ use super::SqlStore;
 use super::budget::{ConnectionBudget, DEFAULT_MAX_CONNECTIONS, MIN_CONNECTIONS};
 use super::connector::Connector;
 use super::shedlock::ShedLockStore;
-use crate::stores::net::TlsOptions;
 
 /// Shorter than the time after which NAT gateways and load balancers commonly drop a connection.
 const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(120);

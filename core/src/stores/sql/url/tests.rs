@@ -1,7 +1,7 @@
 use leasehold_engine::ErrorKind;
+use leasehold_net::TlsVerify;
 
 use super::*;
-use crate::stores::net::TlsVerify;
 
 fn parse(text: &str) -> SqlUrl {
     SqlUrl::parse(text).expect(text)

@@ -1,9 +1,9 @@
 //! The TLS parameters of a database URL. An error completes the sentence "the postgres URL …".
 
 use leasehold_engine::raw::url::DatabaseScheme;
+use leasehold_net::{TlsOptions, TlsVerify};
 
 use super::libpq::LibpqEnvironment;
-use crate::stores::net::{TlsOptions, TlsVerify};
 
 /// libpq's `sslmode`, or MySQL's `ssl-mode`, from the weakest to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,7 +17,7 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use super::{TlsOptions, TlsVerify};
 
 /// Reads the files that `options` name, and returns the configuration for one connection.
-pub(crate) fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
+pub fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let certificates = match (&options.ca, options.verify) {
         (_, TlsVerify::None) => Arc::default(),
@@ -50,7 +50,7 @@ pub(crate) fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
 }
 
 /// Returns what to do, if `error` or one of its causes is a failed handshake that a retry cannot fix.
-pub(crate) fn handshake_advice(error: &(dyn StdError + 'static)) -> Option<&'static str> {
+pub fn handshake_advice(error: &(dyn StdError + 'static)) -> Option<&'static str> {
     if let Some(error) = error.downcast_ref::<rustls::Error>() {
         return advice(error);
     }
@@ -102,9 +102,9 @@ fn advice(error: &rustls::Error) -> Option<&'static str> {
 type Certificates = Vec<CertificateDer<'static>>;
 
 /// Returns the operating system's CA certificates.
-pub(crate) fn system_certificates() -> Result<Arc<Certificates>> {
+pub fn system_certificates() -> Result<Arc<Certificates>> {
     static SYSTEM: ForkSafeOnce<Certificates> = ForkSafeOnce::new();
-    SYSTEM.get_or_try_init(|| match crate::stores::net::sys::certificates::load() {
+    SYSTEM.get_or_try_init(|| match crate::sys::certificates::load() {
         certificates if certificates.is_empty() => Err(Error::invalid_input(
             "found no CA certificates for TLS on this system: specify a file in the store URL",
         )),

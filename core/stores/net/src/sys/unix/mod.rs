@@ -1,4 +1,4 @@
 //! The services of Linux, Android, macOS and iOS.
 
 pub(crate) mod certificates;
-pub(crate) mod socket;
+pub mod socket;

@@ -5,7 +5,7 @@ pub(crate) use std::os::fd::AsFd as AsSocket;
 use std::time::Duration;
 
 use socket2::SockRef;
-pub(crate) use tokio::net::UnixStream;
+pub use tokio::net::UnixStream;
 
 pub(crate) async fn connect_unix(path: &str) -> io::Result<UnixStream> {
     UnixStream::connect(path).await

@@ -1,4 +1,4 @@
 //! The services of Windows.
 
 pub(crate) mod certificates;
-pub(crate) mod socket;
+pub mod socket;

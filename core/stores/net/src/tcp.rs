@@ -15,26 +15,26 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::stores::net::sys::socket;
-use crate::stores::net::sys::socket::{AsSocket, UnixStream};
+use crate::sys::socket;
+use crate::sys::socket::{AsSocket, UnixStream};
 
 /// How long to try one of several addresses before the next.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Some load balancers silently drop a connection that has been idle for a minute.
-pub(crate) const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
+pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the kernel may retransmit after a close. An acquire must not outlive its tombstone.
 const RETRANSMIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 /// Connects to `host`. `preferred` is the index of the address to try first. It advances when an
 /// address fails, so that all connections that share it lead to the same server.
-pub(crate) async fn connect(host: &str, port: u16, preferred: &AtomicUsize) -> io::Result<Socket> {
+pub async fn connect(host: &str, port: u16, preferred: &AtomicUsize) -> io::Result<Socket> {
     let addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
     Socket::new(connect_any(&addresses, preferred).await?)
 }
 
 /// Connects to the Unix socket at `path`.
-pub(crate) async fn connect_unix(path: &str) -> io::Result<Socket<UnixStream>> {
+pub async fn connect_unix(path: &str) -> io::Result<Socket<UnixStream>> {
     let stream = socket::connect_unix(path).await?;
     Ok(Socket { _close_on_fork: CloseOnForkGuard::new(&stream), stream })
 }
@@ -78,7 +78,7 @@ impl Drop for AddressGuard<'_> {
 }
 
 /// A socket that a forked child closes. It offers no vectored writes, which could raise SIGPIPE.
-pub(crate) struct Socket<S: AsSocket = TcpStream> {
+pub struct Socket<S: AsSocket = TcpStream> {
     // Dropped first, before the descriptor's number can be reused.
     _close_on_fork: CloseOnForkGuard,
     stream: S,

@@ -1,26 +1,26 @@
 //! TCP and TLS connections to a store's servers.
 
-#[cfg(feature = "net")]
-pub(crate) mod sys;
-#[cfg(feature = "net")]
-pub(super) mod tcp;
-#[cfg(feature = "net")]
-pub(super) mod tls;
+#[cfg(feature = "native")]
+pub mod sys;
+#[cfg(feature = "native")]
+pub mod tcp;
+#[cfg(feature = "native")]
+pub mod tls;
 
 /// The TLS settings of a store URL. Files are read for each new connection, so they can be rotated.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]
-pub(crate) struct TlsOptions {
+pub struct TlsOptions {
     /// How the server's certificate is verified.
-    pub(crate) verify: TlsVerify,
+    pub verify: TlsVerify,
     /// A PEM file of certificates to trust instead of the system's.
-    pub(crate) ca: Option<String>,
+    pub ca: Option<String>,
     /// The PEM files of the client's certificate and private key.
-    pub(crate) identity: Option<(String, String)>,
+    pub identity: Option<(String, String)>,
 }
 
 impl TlsOptions {
     /// Returns the URL parameters that name the files.
-    pub(super) fn files(&self) -> [(&str, Option<&str>); 3] {
+    pub fn files(&self) -> [(&str, Option<&str>); 3] {
         let identity = self.identity.as_ref();
         let (cert, key) = identity.map(|(cert, key)| (cert.as_str(), key.as_str())).unzip();
         [("ca", self.ca.as_deref()), ("cert", cert), ("key", key)]
@@ -29,7 +29,7 @@ impl TlsOptions {
 
 /// How a server's certificate is verified.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
-pub(crate) enum TlsVerify {
+pub enum TlsVerify {
     /// It must be signed by a trusted CA and match the host name, or be a trusted certificate itself.
     #[default]
     Full,
