@@ -46,7 +46,7 @@ pub fn default_sqlite_url() -> Result<String> {
     if !DEFAULT_STORE_LOGGED.swap(true, Ordering::Relaxed) {
         tracing::info!(path = %path.display(), "default store: locks of this user on this host");
     }
-    crate::stores::sqlite::SqliteUrl::from_path(&path).map(|url| url.to_string())
+    leasehold_sqlite::SqliteUrl::from_path(&path).map(|url| url.to_string())
 }
 
 #[cfg(not(feature = "sqlite"))]

@@ -6,7 +6,7 @@ pub use crate::default_url::default_sqlite_url;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 pub use crate::stores::sql::{SqlStore, SqlUrl};
 #[cfg(feature = "sqlite")]
-pub use crate::stores::sqlite::SqliteStore;
+pub use leasehold_sqlite::SqliteStore;
 
 #[cfg(feature = "redis")]
 pub mod redis {

@@ -24,7 +24,7 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
     Ok(match store {
         "memory" => StoreUrl::new(store, MemoryUrl::parse(text)?),
         #[cfg(feature = "sqlite")]
-        "sqlite" => StoreUrl::new(store, crate::stores::sqlite::SqliteUrl::parse(text)?),
+        "sqlite" => StoreUrl::new(store, leasehold_sqlite::SqliteUrl::parse(text)?),
         #[cfg(feature = "redis-transport")]
         "redis" => StoreUrl::new(store, crate::stores::redis::RedisUrl::parse(text)?),
         #[cfg(feature = "redis")]

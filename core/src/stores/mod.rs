@@ -5,7 +5,5 @@ pub(crate) mod etcd;
 pub(crate) mod redis;
 #[cfg(feature = "sql")]
 pub(crate) mod sql;
-#[cfg(feature = "sqlite")]
-pub(crate) mod sqlite;
 #[cfg(feature = "zookeeper")]
 pub(crate) mod zookeeper;

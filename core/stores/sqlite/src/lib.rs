@@ -19,4 +19,4 @@ mod wal_index;
 mod worker;
 
 pub use store::SqliteStore;
-pub(crate) use url::SqliteUrl;
+pub use url::SqliteUrl;

@@ -11,7 +11,7 @@ pub(super) fn check_missing_file(path: &Path) -> Result<Finding> {
     let resolved = resolve_symlink(path);
     let dir = resolved.ancestors().find(|dir| dir.is_dir()).unwrap_or_else(|| Path::new("."));
     reject_network_fs(path, dir)?;
-    let (severity, consequence, fix) = match crate::stores::sqlite::sys::file::check_writable(dir) {
+    let (severity, consequence, fix) = match crate::sys::file::check_writable(dir) {
         Ok(()) => (
             Severity::Info,
             "; it will be created on first use".to_owned(),

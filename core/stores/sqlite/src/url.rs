@@ -12,15 +12,16 @@ use percent_encoding::{percent_decode_str, utf8_percent_encode};
 
 use super::SqliteStore;
 
+/// A parsed `sqlite:` URL.
 #[derive(PartialEq, Debug)]
-pub(crate) struct SqliteUrl {
+pub struct SqliteUrl {
     /// It is absolute, because the working directory may change before the store is opened.
     path: String,
 }
 
 impl SqliteUrl {
     /// The path is percent-decoded, so that it can contain any character.
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         let invalid = |what: &str| {
             Error::invalid_input(format!("{}: {what}", quote_truncated(&redacted(text))))
         };
@@ -62,7 +63,7 @@ impl SqliteUrl {
     }
 
     /// Returns the URL of the database at `path`, which must be UTF-8.
-    pub(crate) fn from_path(path: &Path) -> Result<Self> {
+    pub fn from_path(path: &Path) -> Result<Self> {
         let invalid = |problem: &str| {
             let path = quote_truncated(&path.to_string_lossy());
             Error::invalid_input(format!("the database path {path} {problem}"))

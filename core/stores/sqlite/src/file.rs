@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use leasehold_engine::{Error, ErrorKind, Result};
 
-use crate::stores::sqlite::sys::lock_file::LockFile;
-use crate::stores::sqlite::sys::{file, volume};
+use crate::sys::lock_file::LockFile;
+use crate::sys::{file, volume};
 
 /// Returns a `StoreFailed` error with the message "the database `path` `problem`".
 pub(super) fn db_error(path: &Path, problem: &str) -> Error {

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use leasehold_engine::Result;
 
 use super::file::{db_error, resolve_symlink, with_suffix};
-use crate::stores::sqlite::sys::file;
-use crate::stores::sqlite::sys::file::FileId;
+use crate::sys::file;
+use crate::sys::file::FileId;
 
 /// The index that this process has open for a database.
 pub(super) struct WalIndex {

@@ -17,8 +17,8 @@ use leasehold_engine::raw::{AttemptId, BootTime, Env};
 use leasehold_engine::{Name, Result};
 
 use super::file::{db_error, prepare_path, resolve_symlink, with_suffix};
-use crate::stores::sqlite::sys::datagram::{Receiver, Sender};
-use crate::stores::sqlite::sys::{datagram, file};
+use crate::sys::datagram::{Receiver, Sender};
+use crate::sys::{datagram, file};
 
 /// The first byte of a hand-off message. The attempt id, the fencing token, and 1 for a
 /// provisional lease follow.

@@ -15,7 +15,7 @@ use std::path::Path;
 use leasehold_engine::Result;
 
 use super::file::{db_error, open_side_file, resolve_symlink, with_suffix};
-use crate::stores::sqlite::sys::lock_file::LockFile;
+use crate::sys::lock_file::LockFile;
 
 /// One client's shared lock on the boot file. It is kept while the connection is closed for a fork.
 pub(super) struct BootLock(LockFile);

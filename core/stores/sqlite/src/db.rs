@@ -25,9 +25,9 @@ use super::schema::{
 };
 use super::table::{SqlError, SqliteTransaction};
 use super::wal_index::WalIndex;
-use crate::stores::sqlite::sys::file;
-use crate::stores::sqlite::sys::file::FileId;
-use crate::stores::sqlite::sys::lock_file::LockFile;
+use crate::sys::file;
+use crate::sys::file::FileId;
+use crate::sys::lock_file::LockFile;
 
 /// How many times to try the `flock` before blocking or deferring to the worker thread. A
 /// transaction takes about 30 µs, which is less than switching to that thread and back.
