@@ -10,13 +10,13 @@ pub use leasehold_sqlite::SqliteStore;
 
 #[cfg(feature = "redis")]
 pub mod redis {
-    pub use crate::stores::redis::{
+    pub use leasehold_redis::{
         ByteStream, Connector, Dialect, LockKeys, RedisConfig, Standalone, TcpConnector, open,
     };
 }
 
 #[cfg(feature = "fuzz")]
 pub mod fuzz {
-    pub use crate::stores::redis::{fuzz as redis, redlock_fuzz as redlock};
     pub use crate::stores::{sql::fuzz as sql, zookeeper::fuzz as zookeeper};
+    pub use leasehold_redis::{fuzz as redis, redlock_fuzz as redlock};
 }

@@ -12,7 +12,7 @@ pub use leasehold_engine::raw::*;
 /// The interface between the Redis store and a client library.
 #[cfg(feature = "redis-transport")]
 pub mod redis {
-    pub use crate::stores::redis::{
+    pub use leasehold_redis::{
         Cmd, ConnectionRole, FailoverListener, PubSub, RedisUrl, Subscriber, Transport,
         TransportFactory, Value, transport,
     };

@@ -26,9 +26,9 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
         #[cfg(feature = "sqlite")]
         "sqlite" => StoreUrl::new(store, leasehold_sqlite::SqliteUrl::parse(text)?),
         #[cfg(feature = "redis-transport")]
-        "redis" => StoreUrl::new(store, crate::stores::redis::RedisUrl::parse(text)?),
+        "redis" => StoreUrl::new(store, leasehold_redis::RedisUrl::parse(text)?),
         #[cfg(feature = "redis")]
-        "redlock" => StoreUrl::new(store, crate::stores::redis::RedlockUrl::parse(text)?),
+        "redlock" => StoreUrl::new(store, leasehold_redis::RedlockUrl::parse(text)?),
         #[cfg(feature = "etcd")]
         "etcd" => StoreUrl::new(store, crate::stores::etcd::EtcdUrl::parse(text)?),
         #[cfg(feature = "zookeeper")]

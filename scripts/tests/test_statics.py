@@ -6,7 +6,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BLOCKING_STATIC = re.compile(r"static \w+: (Once|OnceLock|LazyLock)\b")
 #: WebAssembly and the fuzzers never fork.
-EXEMPT = {"core/engine/src/runtime/hosted.rs", "core/src/stores/redis/fuzz.rs"}
+EXEMPT = {"core/engine/src/runtime/hosted.rs", "core/stores/redis/src/fuzz.rs"}
 
 
 def test_no_static_blocks_while_it_is_initialized() -> None:

@@ -2,7 +2,6 @@
 
 #[cfg(feature = "etcd")]
 pub(crate) mod etcd;
-pub(crate) mod redis;
 #[cfg(feature = "sql")]
 pub(crate) mod sql;
 #[cfg(feature = "zookeeper")]

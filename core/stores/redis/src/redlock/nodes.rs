@@ -14,10 +14,10 @@ use redis::{Cmd, Value};
 use super::RedlockUrl;
 use super::backlog::Backlog;
 use super::scripts::{Reply, Report};
-use crate::stores::redis::codec::decode;
-use crate::stores::redis::scripts::{Invocation, Script};
-use crate::stores::redis::transport::query;
-use crate::stores::redis::{ConnectionRole, Standalone, TcpConnector, Transport};
+use crate::codec::decode;
+use crate::scripts::{Invocation, Script};
+use crate::transport::query;
+use crate::{ConnectionRole, Standalone, TcpConnector, Transport};
 
 /// A node that takes longer counts as failed. This delays a caller only if the other nodes
 /// disagree, so it can be generous. Both phases of an acquire fit in the client's request timeout.

@@ -3,9 +3,9 @@
 use leasehold_engine::{Error, ErrorKind, Result};
 use redis::{Value, cmd};
 
-use crate::stores::redis::codec::{decode, list, text};
-use crate::stores::redis::transport::query;
-use crate::stores::redis::{Address, ConnectionRole, Transport};
+use crate::codec::{decode, list, text};
+use crate::transport::query;
+use crate::{Address, ConnectionRole, Transport};
 
 /// A Sentinel pings each server once a second, so it has missed a reply after this time.
 const MAX_SILENCE_MS: u64 = 2000;

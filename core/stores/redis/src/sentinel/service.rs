@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::report::{View, ensure_replica, read_view};
 use super::witnesses::{HEDGE_DELAY, Witness, Witnesses};
-use crate::stores::redis::discovery::{Discovery, REFRESH_INTERVAL, REFRESH_TIMEOUT, Refresh};
-use crate::stores::redis::url::format_address;
-use crate::stores::redis::{
+use crate::discovery::{Discovery, REFRESH_INTERVAL, REFRESH_TIMEOUT, Refresh};
+use crate::url::format_address;
+use crate::{
     Address, Protocol, RedisConfig, RedisUrl, SentinelService, ServerMode, Standalone, Subscriber,
     TcpConnector, Transport,
 };

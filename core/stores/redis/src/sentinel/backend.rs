@@ -20,7 +20,7 @@ use leasehold_engine::{
 
 use super::diagnose;
 use super::service::Service;
-use crate::stores::redis::Standalone;
+use crate::Standalone;
 
 /// A confirmation's age shortens a lease by at most `ttl / MAX_AGE_DIVISOR`.
 const MAX_AGE_DIVISOR: u32 = 10;

@@ -98,7 +98,7 @@ pub(crate) struct SentinelService {
 
 impl RedisUrl {
     /// Parses a URL with any number of hosts.
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(&with_placeholder_host(text)?)?;
         let mut parsed = Self::from_url(&urls[0])?;
         match &mut parsed.topology {
@@ -195,7 +195,7 @@ impl RedisUrl {
     }
 
     /// Returns the URL of the single server that announces itself as `address`.
-    #[cfg(feature = "redis")]
+    #[cfg(feature = "native")]
     pub(super) fn server(&self, address: &Address) -> Self {
         let mut map = self.seeds().into_iter().flat_map(|seeds| &seeds.address_map);
         let (host, port) = map.find(|(from, _)| from == address).map_or(address, |(_, to)| to);

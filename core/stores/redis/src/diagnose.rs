@@ -42,7 +42,7 @@ const SCRIPT_COMMANDS: [(&str, &[&str]); 20] = [
 ];
 
 /// Those of them that Redlock's scripts call.
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 const REDLOCK_COMMANDS: &str = "GET SET DEL PTTL PEXPIRE HMGET HSET ZADD ZSCORE ZREMRANGEBYSCORE";
 
 /// Checks the version, eviction policy, persistence, replication and clock of the server behind
@@ -175,16 +175,16 @@ pub(crate) fn unused_name(env: &Env) -> Result<Name> {
 pub(crate) enum ScriptSet<'a> {
     /// With the notification channel, which is empty if there is none.
     Queue(&'a str),
-    #[cfg(feature = "redis")]
+    #[cfg(feature = "native")]
     Redlock,
 }
 
 impl ScriptSet<'_> {
-    #[cfg_attr(not(feature = "redis"), allow(unused_variables))]
+    #[cfg_attr(not(feature = "native"), allow(unused_variables))]
     fn calls(self, command: &str) -> bool {
         match self {
             Self::Queue(_) => true,
-            #[cfg(feature = "redis")]
+            #[cfg(feature = "native")]
             Self::Redlock => REDLOCK_COMMANDS.split(' ').any(|name| name == command),
         }
     }
@@ -214,7 +214,7 @@ pub(crate) async fn check_scripts(
     commands.extend(match scripts {
         ScriptSet::Queue("") => None,
         ScriptSet::Queue(channel) => Some(call("PUBLISH", &[channel, ""])),
-        #[cfg(feature = "redis")]
+        #[cfg(feature = "native")]
         ScriptSet::Redlock => Some(call("INFO", &["server"])),
     });
     let on_keys = SCRIPT_COMMANDS.into_iter().filter(|(name, _)| scripts.calls(name));

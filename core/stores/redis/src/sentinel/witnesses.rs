@@ -13,9 +13,9 @@ use leasehold_engine::raw::BootTime;
 use leasehold_engine::{Error, Result};
 
 use super::report::{Primary, View};
-use crate::stores::redis::Address;
-use crate::stores::redis::discovery::REFRESH_TIMEOUT;
-use crate::stores::redis::url::format_address;
+use crate::Address;
+use crate::discovery::REFRESH_TIMEOUT;
+use crate::url::format_address;
 
 /// How long to wait for the listed Sentinels before also asking other servers, and between tries.
 pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(50);

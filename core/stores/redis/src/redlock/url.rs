@@ -11,7 +11,7 @@ use leasehold_engine::{Error, Result};
 use url::{Position, Url, form_urlencoded};
 
 use super::RedlockStore;
-use crate::stores::redis::{Dialect, RedisUrl};
+use crate::{Dialect, RedisUrl};
 
 const STORE: &str = "Redlock";
 const MIN_NODES: usize = 3;
@@ -22,7 +22,7 @@ const OWN_PARAMETERS: [&str; 3] = ["max_ttl", "quarantine", "tls"];
 
 /// A parsed Redlock URL. It is never displayed with its credentials.
 #[derive(Clone, PartialEq)]
-pub(crate) struct RedlockUrl {
+pub struct RedlockUrl {
     /// The nodes, each as `host:port` and as a URL. There are at least three.
     pub(super) nodes: Vec<(String, RedisUrl)>,
     /// The longest ttl of any client's locks, or `None` if restarted nodes vote immediately.
@@ -30,7 +30,8 @@ pub(crate) struct RedlockUrl {
 }
 
 impl RedlockUrl {
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    /// Parses the URL. An error names the invalid part, and contains no credentials.
+    pub fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(text)?;
         if urls.len() < MIN_NODES {
             return Err(invalid("needs at least 3 hosts; for one server, write redis://"));

@@ -4,43 +4,43 @@
 //! excludes leasehold and is excluded by it. The lock's other keys are in the same cluster slot.
 //! Each operation is one Lua script in `lua/`, sent through a [`Transport`].
 
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod cluster;
-pub(super) mod codec;
+mod codec;
 mod config;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod connection;
-pub(super) mod diagnose;
+mod diagnose;
 mod dialect;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod discovery;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod endpoint;
-pub(super) mod error;
+mod error;
 #[cfg(feature = "fuzz")]
 #[doc(hidden)]
 pub mod fuzz;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod handshake;
 mod inspect;
-pub(super) mod keys;
+mod keys;
 mod kv;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod liveness;
 mod notify;
 mod rate_limit;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod redlock;
 mod replication;
-pub(super) mod scripts;
-#[cfg(feature = "redis")]
+mod scripts;
+#[cfg(feature = "native")]
 mod sentinel;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod standalone;
 mod store;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 mod tcp;
-pub(super) mod transport;
+mod transport;
 mod url;
 mod wait_graph;
 
@@ -49,7 +49,7 @@ use std::sync::Arc;
 pub use config::RedisConfig;
 pub(crate) use config::{Protocol, ServerMode};
 pub use dialect::Dialect;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 pub use endpoint::{ByteStream, Connector};
 pub use keys::LockKeys;
 use leasehold_engine::Result;
@@ -57,22 +57,22 @@ use leasehold_engine::raw::queue::{QueueBackend, QueueStore};
 use leasehold_engine::raw::{CustomTransport, Env, OpenContext, ParsedUrl, Store};
 #[doc(no_inline)]
 pub use redis::{Cmd, Value};
-#[cfg(feature = "redis")]
-pub(crate) use redlock::RedlockUrl;
-#[cfg(all(feature = "redis", feature = "fuzz"))]
+#[cfg(feature = "native")]
+pub use redlock::RedlockUrl;
+#[cfg(all(feature = "native", feature = "fuzz"))]
 #[doc(hidden)]
 pub use redlock::fuzz as redlock_fuzz;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 pub use standalone::Standalone;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 pub use tcp::TcpConnector;
 pub use transport::{
     ConnectionRole, FailoverListener, PubSub, Subscriber, Transport, TransportFactory,
 };
 pub use url::RedisUrl;
-#[cfg(any(feature = "redis", feature = "fuzz"))]
+#[cfg(any(feature = "native", feature = "fuzz"))]
 pub(crate) use url::Topology;
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 use url::{Address, Seeds, SentinelService};
 
 impl ParsedUrl for RedisUrl {
@@ -81,9 +81,9 @@ impl ParsedUrl for RedisUrl {
         let backend = match custom.and_then(CustomTransport::downcast::<Arc<dyn TransportFactory>>)
         {
             Some(factory) => open(factory.create(self)?, &context.env, &self.config()),
-            #[cfg(feature = "redis")]
+            #[cfg(feature = "native")]
             None => connect(self, context),
-            #[cfg(not(feature = "redis"))]
+            #[cfg(not(feature = "native"))]
             None => return Err(no_transport(self)),
         };
         Ok(Arc::new(QueueStore::new(backend, &context.env)))
@@ -99,7 +99,7 @@ pub fn transport(factory: impl TransportFactory + 'static) -> CustomTransport {
     CustomTransport::new(Arc::new(factory) as Arc<dyn TransportFactory>)
 }
 
-#[cfg(not(feature = "redis"))]
+#[cfg(not(feature = "native"))]
 fn no_transport(url: &RedisUrl) -> leasehold_engine::Error {
     let message = if cfg!(target_arch = "wasm32") {
         format!("WebAssembly cannot open {url}: use memory://, or Redis with a transport")
@@ -112,7 +112,7 @@ fn no_transport(url: &RedisUrl) -> leasehold_engine::Error {
 }
 
 /// Creates the backend for the deployment at `url`, on leasehold's own connections.
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 fn connect(url: &RedisUrl, context: &OpenContext) -> Arc<dyn QueueBackend> {
     let env = &context.env;
     let config = RedisConfig { credentials: context.credentials.clone(), ..url.config() };

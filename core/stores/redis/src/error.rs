@@ -95,7 +95,7 @@ fn rejects_scripts(details: &str) -> bool {
 }
 
 /// A cluster node's reason for not executing a command.
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 pub(super) enum Redirect {
     /// The slot belongs to this node. An empty host is that of the node that replied.
     Moved(usize, super::Address),
@@ -107,7 +107,7 @@ pub(super) enum Redirect {
     Down,
 }
 
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 impl Redirect {
     pub(super) fn of(reply: &Value) -> Option<Self> {
         let Value::ServerError(error) = reply else { return None };
@@ -126,7 +126,7 @@ impl Redirect {
 }
 
 /// Returns the reply for a command that failed with `error`, and may have been executed.
-#[cfg(feature = "redis")]
+#[cfg(feature = "native")]
 pub(super) fn unavailable_reply(error: &Error) -> Value {
     let reply = format!("-{UNAVAILABLE} {}\r\n", error.message().replace(['\r', '\n'], " "));
     redis::parse_redis_value(reply.as_bytes()).unwrap_or_default()

@@ -12,7 +12,7 @@ use url::Url;
 use super::{
     Address, DEFAULT_WAIT_TIMEOUT, RedisUrl, Topology, format_address, invalid, parse_address,
 };
-use crate::stores::redis::{Dialect, Protocol};
+use crate::{Dialect, Protocol};
 
 /// These tune another library's pool, timeouts or decoding. They affect neither which keys are locked
 /// nor how the connection is secured.

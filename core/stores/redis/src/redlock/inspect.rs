@@ -14,9 +14,9 @@ use super::RedlockStore;
 use super::ballot::{Ballot, Tally};
 use super::nodes::Nodes;
 use super::scripts::Reply;
-use crate::stores::redis::ConnectionRole;
-use crate::stores::redis::codec::{decode, list, millis, text};
-use crate::stores::redis::error::foreign_key;
+use crate::ConnectionRole;
+use crate::codec::{decode, list, millis, text};
+use crate::error::foreign_key;
 
 const SCAN_COUNT: u32 = 1000;
 const INSPECT_BATCH: usize = 100;

@@ -10,8 +10,8 @@ use super::RedlockStore;
 use super::ballot::{Ballot, Tally};
 use super::nodes::Call;
 use super::scripts::{NodeLease, Reply};
-use crate::stores::redis::ConnectionRole;
-use crate::stores::redis::codec::{encode_resumer, millis};
+use crate::ConnectionRole;
+use crate::codec::{encode_resumer, millis};
 
 impl RedlockStore {
     pub(super) async fn renew_one(&self, lease: &LeaseRef) -> Result<RenewResponse> {

@@ -129,7 +129,7 @@ impl KeyLayout {
     }
 
     /// Returns a lock's keys in the order in which a Redlock node reads them.
-    #[cfg(feature = "redis")]
+    #[cfg(feature = "native")]
     pub(crate) fn redlock_keys<'a>(&'a self, name: &'a Name) -> [Key<'a>; 4] {
         let ([state, _, _, tombstones], last_token) = self.internal_keys(name);
         [Key::new([&self.prefix, name.as_str()]), state, tombstones, last_token]

@@ -21,10 +21,10 @@ use super::RedlockUrl;
 use super::ballot::Ballot;
 use super::nodes::{Call, Nodes};
 use super::scripts::Scripts;
-use crate::stores::redis::ConnectionRole;
-use crate::stores::redis::codec::millis;
-use crate::stores::redis::keys::KeyLayout;
-use crate::stores::redis::scripts::{Invocation, Script};
+use crate::ConnectionRole;
+use crate::codec::millis;
+use crate::keys::KeyLayout;
+use crate::scripts::{Invocation, Script};
 
 /// A release knows only the lease's original ttl, which its holder may have extended.
 const MIN_REPEAT_PERIOD: Duration = Duration::from_secs(600);

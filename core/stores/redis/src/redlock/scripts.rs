@@ -7,8 +7,8 @@ use leasehold_engine::raw::issued_token;
 use leasehold_engine::{HolderInfo, LockMode, LostReason};
 use redis::Value;
 
-use crate::stores::redis::codec::{decode_client, duration, int, list, status, text};
-use crate::stores::redis::scripts::Script;
+use crate::codec::{decode_client, duration, int, list, status, text};
+use crate::scripts::Script;
 
 /// All scripts are idempotent, so they are sent again if a connection fails.
 pub(super) struct Scripts {

@@ -13,13 +13,13 @@ use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use redis::{Value, cmd};
 
-use crate::stores::redis::codec::{decode, int, list, text};
-use crate::stores::redis::discovery::{Discovery, REFRESH_TIMEOUT, Refresh};
-use crate::stores::redis::handshake::Subscription;
-use crate::stores::redis::keys::SLOTS;
-use crate::stores::redis::transport::query;
-use crate::stores::redis::url::format_address;
-use crate::stores::redis::{
+use crate::codec::{decode, int, list, text};
+use crate::discovery::{Discovery, REFRESH_TIMEOUT, Refresh};
+use crate::handshake::Subscription;
+use crate::keys::SLOTS;
+use crate::transport::query;
+use crate::url::format_address;
+use crate::{
     Address, FailoverListener, RedisConfig, RedisUrl, Standalone, TcpConnector, Transport,
 };
 

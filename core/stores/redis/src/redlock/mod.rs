@@ -19,4 +19,4 @@ mod store;
 mod url;
 
 use store::RedlockStore;
-pub(crate) use url::RedlockUrl;
+pub use url::RedlockUrl;

@@ -1,7 +1,7 @@
 //! The fuzz target for the replies of a Redlock node.
 
 use super::scripts::Reply;
-use crate::stores::redis::fuzz::parse_replies;
+use crate::fuzz::parse_replies;
 
 /// Only a reply that says so is a vote, and a holder's lease ends before its key expires.
 pub fn reply(input: &str) -> bool {

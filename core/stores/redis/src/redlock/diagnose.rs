@@ -3,7 +3,7 @@
 use leasehold_engine::{Finding, Result, Severity};
 
 use super::RedlockStore;
-use crate::stores::redis::diagnose::{ScriptSet, check_scripts, check_server, unused_name};
+use crate::diagnose::{ScriptSet, check_scripts, check_server, unused_name};
 
 impl RedlockStore {
     pub(super) async fn check_nodes(&self, findings: &mut Vec<Finding>) -> Result<()> {

@@ -8,8 +8,8 @@ use leasehold_engine::{Finding, Result, Severity};
 
 use super::service::Service;
 use super::witnesses::Witness;
-use crate::stores::redis::Transport;
-use crate::stores::redis::diagnose::{SKIPPED_FIX, read_setting};
+use crate::Transport;
+use crate::diagnose::{SKIPPED_FIX, read_setting};
 
 pub(super) async fn check_service(
     service: &Arc<Service>,

@@ -14,7 +14,7 @@ use tokio::sync::SetOnce;
 
 use super::nodes::{Call, Nodes};
 use super::scripts::{NodeLease, Reply};
-use crate::stores::redis::ConnectionRole;
+use crate::ConnectionRole;
 
 /// How long a caller that may be about to exit waits for the nodes outside the majority.
 const LINGER: Duration = Duration::from_millis(100);

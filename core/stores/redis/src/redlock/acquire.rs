@@ -29,7 +29,7 @@ use super::ballot::{Ballot, Tally};
 use super::lease::needs_repair;
 use super::nodes::NODE_TIMEOUT;
 use super::scripts::{NodeLease, Reply};
-use crate::stores::redis::codec::{encode_client, millis};
+use crate::codec::{encode_client, millis};
 
 /// A vote outlasts both phases. If its client crashes, it blocks the node no longer than this.
 const VOTE_TTL: Duration = NODE_TIMEOUT.saturating_mul(2);
