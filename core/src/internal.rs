@@ -4,7 +4,7 @@ pub use leasehold_engine::internal::*;
 
 pub use crate::default_url::default_sqlite_url;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
-pub use crate::stores::sql::{SqlStore, SqlUrl};
+pub use leasehold_sql::{SqlStore, SqlUrl};
 #[cfg(feature = "sqlite")]
 pub use leasehold_sqlite::SqliteStore;
 
@@ -17,6 +17,7 @@ pub mod redis {
 
 #[cfg(feature = "fuzz")]
 pub mod fuzz {
-    pub use crate::stores::{sql::fuzz as sql, zookeeper::fuzz as zookeeper};
+    pub use crate::stores::zookeeper::fuzz as zookeeper;
     pub use leasehold_redis::{fuzz as redis, redlock_fuzz as redlock};
+    pub use leasehold_sql::fuzz as sql;
 }

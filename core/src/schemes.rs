@@ -34,9 +34,9 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
         #[cfg(feature = "zookeeper")]
         "zookeeper" => StoreUrl::new(store, crate::stores::zookeeper::ZooKeeperUrl::parse(text)?),
         #[cfg(feature = "postgres")]
-        "postgres" => StoreUrl::new(store, crate::stores::sql::SqlUrl::parse(text)?),
+        "postgres" => StoreUrl::new(store, leasehold_sql::SqlUrl::parse(text)?),
         #[cfg(feature = "mysql")]
-        "mysql" => StoreUrl::new(store, crate::stores::sql::SqlUrl::parse(text)?),
+        "mysql" => StoreUrl::new(store, leasehold_sql::SqlUrl::parse(text)?),
         _ => StoreUrl::new(store, NotBuilt::parse(text, store)?),
     })
 }

@@ -2,7 +2,5 @@
 
 #[cfg(feature = "etcd")]
 pub(crate) mod etcd;
-#[cfg(feature = "sql")]
-pub(crate) mod sql;
 #[cfg(feature = "zookeeper")]
 pub(crate) mod zookeeper;

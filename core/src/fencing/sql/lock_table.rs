@@ -1,7 +1,7 @@
 //! Checks a lease in the lock's own table, for data that is in the same database.
 
-use crate::stores::sql::SqlUrl;
 use crate::{Error, ErrorKind, Result, StoreUrl};
+use leasehold_sql::SqlUrl;
 
 /// Returns a query that checks, inside the caller's own transaction, that an exclusive lease in the
 /// store at `url` has not been superseded. Its parameters are the lock's name and the lease's

@@ -14,13 +14,13 @@
 
 mod column;
 mod dialect;
-#[cfg(feature = "sql")]
+#[cfg(any(feature = "postgres", feature = "mysql"))]
 mod lock_table;
 mod table;
 
 pub use column::FencingColumn;
 pub use dialect::{Dialect, ParamStyle};
-#[cfg(feature = "sql")]
+#[cfg(any(feature = "postgres", feature = "mysql"))]
 pub use lock_table::check_lease_sql;
 pub use table::FencingTable;
 

@@ -80,7 +80,7 @@ pub struct SqlUrl {
     /// The start of the tables' names: `?table_prefix=`. Default `leasehold_`.
     pub(crate) table_prefix: String,
     /// ShedLock's table, which `?dialect=shedlock` uses instead: `?table=`. Default `shedlock`.
-    pub(crate) shedlock_table: Option<String>,
+    pub shedlock_table: Option<String>,
     /// The TLS settings, or `None` if TLS is disabled.
     pub(crate) tls: Option<TlsOptions>,
     /// Whether a server that does not offer TLS is rejected.
@@ -105,7 +105,7 @@ pub struct SqlUrl {
 
 impl SqlUrl {
     /// Parses a URL whose scheme is one of PostgreSQL's or MySQL's.
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         let scheme = DatabaseScheme::parse(text);
         let scheme = scheme.ok_or_else(|| invalid("database", "has no host"))?;
         match scheme.store {

@@ -106,7 +106,7 @@ CREATE TABLE IF NOT EXISTS {waiters} (
     }
 
     /// Returns the query of [`check_lease_sql`](crate::fencing::sql::check_lease_sql).
-    pub(crate) fn check_lease_sql(&self) -> String {
+    pub fn check_lease_sql(&self) -> String {
         let (locks, prefix) = (self.table("locks"), &self.table_prefix);
         match self.dialect {
             SqlDialect::Postgres => format!(

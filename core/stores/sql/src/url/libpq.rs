@@ -143,7 +143,7 @@ fn exists(path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stores::sql::SqlUrl;
+    use crate::SqlUrl;
     use leasehold_engine::Result;
     use leasehold_engine::raw::url::DatabaseScheme;
     use leasehold_net::TlsVerify;

@@ -2,13 +2,13 @@
 
 use leasehold_engine::{Finding, Result, Severity};
 
-use crate::stores::sql::driver::{Connection, Row};
-use crate::stores::sql::statements::{Statements, number, unexpected_row};
+use crate::driver::{Connection, Row};
+use crate::statements::{Statements, number, unexpected_row};
 
 const SECONDS_PER_MONTH: u64 = 30 * 24 * 3600;
 
 /// Checks the type of `lock_until`, and on MySQL the time zone by which the server converts it.
-pub(in crate::stores::sql) async fn check_time_columns(
+pub(crate) async fn check_time_columns(
     connection: &mut dyn Connection,
     sql: &Statements,
     table: &str,

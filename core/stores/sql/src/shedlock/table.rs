@@ -3,11 +3,11 @@
 use leasehold_engine::raw::postgres_catalog as catalog;
 use leasehold_engine::{Error, ErrorKind, Result};
 
-use crate::stores::sql::driver::Row;
-use crate::stores::sql::{SqlDialect, SqlUrl};
+use crate::driver::Row;
+use crate::{SqlDialect, SqlUrl};
 
 /// Returns the query that lists the candidates, or `None` if the URL identifies the table.
-pub(in crate::stores::sql) fn lookup_sql(url: &SqlUrl) -> Option<String> {
+pub(crate) fn lookup_sql(url: &SqlUrl) -> Option<String> {
     let unqualified = url.dialect == SqlDialect::Postgres && url.schema.is_none();
     let table = url.shedlock_table.as_ref().filter(|_| unqualified)?;
     let tables = catalog::tables_named(table, false);
@@ -15,10 +15,7 @@ pub(in crate::stores::sql) fn lookup_sql(url: &SqlUrl) -> Option<String> {
 }
 
 /// Returns the qualified name of the only candidate, or `None` if the table does not exist yet.
-pub(in crate::stores::sql) fn only_candidate(
-    url: &SqlUrl,
-    rows: Vec<Row>,
-) -> Result<Option<String>> {
+pub(crate) fn only_candidate(url: &SqlUrl, rows: Vec<Row>) -> Result<Option<String>> {
     let mut tables: Vec<String> = rows.into_iter().flatten().flatten().collect();
     if tables.len() <= 1 {
         return Ok(tables.pop());

@@ -8,7 +8,7 @@ use leasehold_engine::Name;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, LeaseRef, TransferRequest};
 
 use super::row::{MARKER, locked_by};
-use crate::stores::sql::statements::Statements;
+use crate::statements::Statements;
 
 pub(super) struct ShedLockStatements<'a> {
     pub(super) sql: &'a Statements,

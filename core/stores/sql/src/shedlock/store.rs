@@ -18,18 +18,18 @@ use leasehold_engine::{
 use super::row::ShedLockRow;
 use super::statements::ShedLockStatements;
 use super::table::{lookup_sql, only_candidate};
-use crate::stores::sql::connector::{Connector, Role};
-use crate::stores::sql::diagnose::diagnose;
-use crate::stores::sql::driver::Row;
-use crate::stores::sql::pool::{Pool, Urgency};
-use crate::stores::sql::statements::unexpected_row;
-use crate::stores::sql::store::FAULT_TOLERANCE;
+use crate::connector::{Connector, Role};
+use crate::diagnose::diagnose;
+use crate::driver::Row;
+use crate::pool::{Pool, Urgency};
+use crate::statements::unexpected_row;
+use crate::store::FAULT_TOLERANCE;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The width of the `name` column. MySQL can be configured to truncate longer values silently.
 const MAX_NAME_CHARS: usize = 64;
 
-pub(in crate::stores::sql) struct ShedLockStore {
+pub(crate) struct ShedLockStore {
     connector: Arc<Connector>,
     requests: Arc<Pool>,
     /// These connections are driven by the watchdog thread.
@@ -43,7 +43,7 @@ pub(in crate::stores::sql) struct ShedLockStore {
 }
 
 impl ShedLockStore {
-    pub(in crate::stores::sql) fn new(connector: Arc<Connector>) -> Self {
+    pub(crate) fn new(connector: Arc<Connector>) -> Self {
         let mut capabilities = Capabilities::minimal("shedlock", FAULT_TOLERANCE);
         capabilities.transfer = true;
         capabilities.listing = true;

@@ -79,7 +79,7 @@ pub(super) fn needs_database(store: &str) -> String {
 }
 
 /// Returns whether a host is the path of a Unix socket or, on PostgreSQL, of its directory.
-pub(in crate::stores::sql) fn is_socket(host: &str) -> bool {
+pub(crate) fn is_socket(host: &str) -> bool {
     host.starts_with('/')
 }
 
