@@ -30,7 +30,7 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
         #[cfg(feature = "redis")]
         "redlock" => StoreUrl::new(store, leasehold_redis::RedlockUrl::parse(text)?),
         #[cfg(feature = "etcd")]
-        "etcd" => StoreUrl::new(store, crate::stores::etcd::EtcdUrl::parse(text)?),
+        "etcd" => StoreUrl::new(store, leasehold_etcd::EtcdUrl::parse(text)?),
         #[cfg(feature = "zookeeper")]
         "zookeeper" => StoreUrl::new(store, crate::stores::zookeeper::ZooKeeperUrl::parse(text)?),
         #[cfg(feature = "postgres")]

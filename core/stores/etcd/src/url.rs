@@ -19,7 +19,7 @@ const MAX_PREFIX_BYTES: usize = 256;
 
 /// A parsed etcd URL. It is never displayed with its credentials.
 #[derive(Clone, PartialEq)]
-pub(crate) struct EtcdUrl {
+pub struct EtcdUrl {
     /// The members, each as `host:port`.
     pub(super) endpoints: Vec<String>,
     /// The user and the password.
@@ -31,7 +31,8 @@ pub(crate) struct EtcdUrl {
 }
 
 impl EtcdUrl {
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    /// Parses the URL. An error names the invalid part, and contains no credentials.
+    pub fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(text)?;
         let url = &urls[0];
         if !matches!(url.path(), "" | "/") || url.fragment().is_some() {

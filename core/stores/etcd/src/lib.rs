@@ -21,4 +21,4 @@ mod url;
 mod wait;
 
 use store::EtcdStore;
-pub(crate) use url::EtcdUrl;
+pub use url::EtcdUrl;
