@@ -14,10 +14,3 @@ pub mod redis {
         ByteStream, Connector, Dialect, LockKeys, RedisConfig, Standalone, TcpConnector, open,
     };
 }
-
-#[cfg(feature = "fuzz")]
-pub mod fuzz {
-    pub use crate::stores::zookeeper::fuzz as zookeeper;
-    pub use leasehold_redis::{fuzz as redis, redlock_fuzz as redlock};
-    pub use leasehold_sql::fuzz as sql;
-}

@@ -59,7 +59,6 @@ pub mod internal;
 pub mod manager;
 pub mod raw;
 mod schemes;
-mod stores;
 
 pub use connect::{connect, connect_default, connect_with};
 pub use default_url::default_url;

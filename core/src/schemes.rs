@@ -18,7 +18,7 @@ use crate::{Error, ErrorKind, Result, StoreUrl};
 pub fn parse_url(text: &str) -> Result<StoreUrl> {
     // That feature makes rustls's default provider ambiguous for every store.
     #[cfg(feature = "zookeeper-tls")]
-    crate::stores::zookeeper::ensure_crypto_provider();
+    leasehold_zookeeper::ensure_crypto_provider();
 
     let store = store_of(text).ok_or_else(|| unknown_scheme(text))?;
     Ok(match store {
@@ -32,7 +32,7 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
         #[cfg(feature = "etcd")]
         "etcd" => StoreUrl::new(store, leasehold_etcd::EtcdUrl::parse(text)?),
         #[cfg(feature = "zookeeper")]
-        "zookeeper" => StoreUrl::new(store, crate::stores::zookeeper::ZooKeeperUrl::parse(text)?),
+        "zookeeper" => StoreUrl::new(store, leasehold_zookeeper::ZooKeeperUrl::parse(text)?),
         #[cfg(feature = "postgres")]
         "postgres" => StoreUrl::new(store, leasehold_sql::SqlUrl::parse(text)?),
         #[cfg(feature = "mysql")]

@@ -7,7 +7,6 @@ mod config;
 mod url;
 
 use leasehold::fencing::http::{format_header, parse_header};
-use leasehold::internal::fuzz::{redis, redlock, sql, zookeeper};
 use leasehold_engine::fuzz as engine;
 
 /// Parses an input, and returns whether it was accepted. Panics if a property does not hold.
@@ -18,13 +17,13 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("config", config::parse),
     ("cron", engine::cron),
     ("password", url::password),
-    ("redis", redis::replies),
-    ("redlock", redlock::reply),
-    ("sql", sql::row),
+    ("redis", leasehold_redis::fuzz::replies),
+    ("redlock", leasehold_redis::redlock_fuzz::reply),
+    ("sql", leasehold_sql::fuzz::row),
     ("ticket", engine::ticket),
     ("url", url::parse),
     ("values", values),
-    ("zookeeper", zookeeper::nodes),
+    ("zookeeper", leasehold_zookeeper::fuzz::nodes),
 ];
 
 /// Durations, fencing headers and `traceparent` headers round-trip.

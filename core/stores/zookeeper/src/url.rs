@@ -20,7 +20,7 @@ const DEFAULT_PORT: u16 = 2181;
 
 /// A parsed ZooKeeper URL. It is never displayed with its credentials.
 #[derive(Clone, PartialEq)]
-pub(crate) struct ZooKeeperUrl {
+pub struct ZooKeeperUrl {
     /// The servers, each as `host:port`.
     pub(super) endpoints: Vec<String>,
     /// The user and the password of the `digest` scheme.
@@ -47,7 +47,8 @@ pub(crate) enum ZooKeeperDialect {
 }
 
 impl ZooKeeperUrl {
-    pub(crate) fn parse(text: &str) -> Result<Self> {
+    /// Parses the URL. An error names the invalid part, and contains no credentials.
+    pub fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(text)?;
         let url = &urls[0];
         let [acl, dialect, ca, cert, key, password_file] =

@@ -48,7 +48,7 @@ impl Connection {
             let identity = format!("{}:{}", login.user, login.password()?);
             connector = connector.with_auth("digest", identity.as_bytes());
         }
-        #[cfg(feature = "zookeeper-tls")]
+        #[cfg(feature = "tls")]
         if let Some(options) = &url.tls {
             connector = super::tls::configure(connector, options)?;
         }

@@ -9,7 +9,7 @@ use zookeeper_client as zk;
 ///
 /// `zookeeper-client` enables aws-lc as a second provider. Without a default, rustls then panics in
 /// `ClientConfig::builder`, which the clients of other stores call too.
-pub(crate) fn ensure_crypto_provider() {
+pub fn ensure_crypto_provider() {
     if CryptoProvider::get_default().is_none() {
         let _ = ring::default_provider().install_default();
     }

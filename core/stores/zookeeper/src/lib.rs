@@ -22,13 +22,13 @@ mod session;
 mod sessions;
 mod store;
 mod sweep;
-#[cfg(feature = "zookeeper-tls")]
+#[cfg(feature = "tls")]
 mod tls;
 mod url;
 mod wait;
 
 use store::ZooKeeperStore;
-#[cfg(feature = "zookeeper-tls")]
-pub(super) use tls::ensure_crypto_provider;
+#[cfg(feature = "tls")]
+pub use tls::ensure_crypto_provider;
 use url::ZooKeeperDialect;
-pub(crate) use url::ZooKeeperUrl;
+pub use url::ZooKeeperUrl;

@@ -39,7 +39,7 @@ impl ZooKeeperStore {
     /// Creates a store that connects on first use.
     pub(crate) fn new(url: &ZooKeeperUrl, env: &Env) -> Result<Arc<Self>> {
         ensure_reactor_usable()?;
-        if url.tls.is_some() && !cfg!(feature = "zookeeper-tls") {
+        if url.tls.is_some() && !cfg!(feature = "tls") {
             let message = "this build has no TLS for ZooKeeper: enable the feature `zookeeper-tls`";
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
