@@ -49,6 +49,7 @@ pub fn default_sqlite_url() -> Result<String> {
     leasehold_sqlite::SqliteUrl::from_path(&path).map(|url| url.to_string())
 }
 
+/// Fails, because this build has no default store.
 #[cfg(not(feature = "sqlite"))]
 pub fn default_sqlite_url() -> Result<String> {
     let message = "LEASEHOLD_URL is not set, and this build has no default store: set it, pass a store \

@@ -47,8 +47,13 @@
 //! | `zookeeper://a,b,c/path` | the clients of ZooKeeper | `zookeeper` |
 //! | `etcd://a,b,c` | the clients of etcd | `etcd` |
 //!
-//! These features and `manager` are on by default, except for `etcd`, whose build needs `protoc`.
-//! The features `opentelemetry` and `zookeeper-tls` are also optional.
+//! These features are on by default, except for `etcd`, whose build needs `protoc`. So are `recipes`,
+//! `manager` and `prometheus`. The features `opentelemetry` and `zookeeper-tls` are off. To compile
+//! only the locks and one store:
+//!
+//! ```toml
+//! leasehold = { version = "0.1", default-features = false, features = ["redis"] }
+//! ```
 
 mod connect;
 mod default_url;

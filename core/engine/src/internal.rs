@@ -2,6 +2,8 @@
 //!
 //! A store must not use it.
 
+pub use crate::acquire::Precondition;
+pub use crate::client::close_together;
 pub use crate::lease::Scope;
 pub use crate::options::duration_from_secs;
 pub use crate::runtime::spawn;
@@ -11,8 +13,6 @@ pub use crate::sys::{home::directory as home_directory, host_name};
 pub use crate::watchdog::stop_renewing;
 #[cfg(feature = "manager")]
 pub use crate::{
-    acquire::Precondition,
-    client::close_together,
     lease::{LockUsage, UsageRegistry},
     observability::{AuditTarget, LazyMonitor},
     options::parse_duration,

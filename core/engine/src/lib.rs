@@ -5,6 +5,11 @@
 //!
 //! The code that decides who holds a lock is in `locks`, `acquire`, `lease`, `watchdog` and `store`.
 
+#![cfg_attr(
+    not(feature = "recipes"),
+    allow(dead_code, reason = "leases have hooks for the recipes")
+)]
+
 mod acquire;
 mod client;
 mod error;
@@ -23,6 +28,7 @@ mod options;
 mod outage_policy;
 mod owner;
 pub mod raw;
+#[cfg(feature = "recipes")]
 pub mod recipes;
 mod redact;
 mod runtime;

@@ -445,6 +445,7 @@ impl Manager {
     ///
     /// # Errors
     /// The errors of [`Client::metrics`].
+    #[cfg(feature = "prometheus")]
     pub fn metrics_text(&self) -> Result<String> {
         Ok(self.metrics()?.to_string())
     }

@@ -29,9 +29,10 @@ use crate::sys::{BootTime, BoxFuture, ForkSafeOnce};
 use crate::watchdog::Runtime;
 use crate::{ClientInfo, Error, ErrorKind, Lease, LockOptions, Name, Owner, Result, RetryPolicy};
 
-#[cfg(feature = "manager")]
 pub use close::close_together;
-pub(crate) use kv::{KvClient, UpdateAction};
+pub(crate) use kv::KvClient;
+#[cfg(feature = "recipes")]
+pub(crate) use kv::UpdateAction;
 pub use options::ClientOptions;
 
 /// A client for one store. `leasehold::connect` creates it.

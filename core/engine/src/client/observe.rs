@@ -35,6 +35,7 @@ impl Client {
     ///
     /// # Errors
     /// The errors of [`events`](Self::events).
+    #[cfg(feature = "prometheus")]
     pub fn metrics_text(&self) -> Result<String> {
         Ok(self.metrics()?.to_string())
     }

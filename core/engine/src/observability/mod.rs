@@ -14,6 +14,7 @@ mod audit;
 mod call;
 mod counters;
 mod events;
+#[cfg(feature = "prometheus")]
 mod exposition;
 #[cfg(feature = "native")]
 mod file;
