@@ -46,7 +46,7 @@ jobs:
       - run: |
           cargo build -p leasehold-cli -p leasehold-node -p leasehold-uniffi
           pip install --constraint python/requirements/test.txt ./python pytest
-          pytest -k 'not redis' python/tests/test_{scenarios,platform}.py
+          LEASEHOLD_SOAK=1 pytest -k 'not redis' python/tests/test_{scenarios,platform}.py
 
   # The core and the native bindings, on the stores that the machine has.
   platforms:

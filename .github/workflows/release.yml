@@ -115,7 +115,7 @@ jobs:
       - run: |
           pip install --no-index --find-links dist/wheel leasehold-lock
           pip install --constraint python/requirements/test.txt pytest
-          LEASEHOLD_CLI=leasehold CARGO_TARGET_DIR=. pytest -k 'not redis' python/tests/test_{scenarios,platform}.py
+          LEASEHOLD_SOAK=1 LEASEHOLD_CLI=leasehold CARGO_TARGET_DIR=. pytest -k 'not redis' python/tests/test_{scenarios,platform}.py
       - run: |
           mkdir smoke && cd smoke && npm init --yes
           npm install --offline ../dist/npm/leasehold-[0-9]*.tgz ../dist/npm/leasehold-win32-x64-*.tgz

@@ -9,9 +9,11 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 
+#[cfg(feature = "sql")]
+use crate::commands::migrate;
 use crate::commands::{
-    advise, completions, cron, doctor, elect, force_release, jobs, ls, man, migrate,
-    request_release, reshard, run, sagas, show,
+    advise, completions, cron, doctor, elect, force_release, jobs, ls, man, request_release,
+    reshard, run, sagas, show,
 };
 use crate::exit::{Exit, Failure, code};
 use crate::output;
@@ -58,6 +60,7 @@ enum Command {
     RequestRelease(request_release::RequestReleaseArgs),
     ForceRelease(force_release::ForceReleaseArgs),
     Doctor(doctor::DoctorArgs),
+    #[cfg(feature = "sql")]
     Migrate(migrate::MigrateArgs),
     Reshard(reshard::ReshardArgs),
     Advise(advise::AdviseArgs),
@@ -103,6 +106,7 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::RequestRelease(args) => request_release::execute(args, store),
         Command::ForceRelease(args) => force_release::execute(args, store),
         Command::Doctor(args) => doctor::execute(&args, store),
+        #[cfg(feature = "sql")]
         Command::Migrate(args) => migrate::execute(&args, store),
         Command::Reshard(args) => reshard::execute(&args),
         Command::Advise(args) => advise::execute(args),

@@ -145,6 +145,8 @@ mod tests {
             ("", ErrorKind::InvalidInput, "is empty"),
             ("locks.db", ErrorKind::InvalidInput, "no scheme"),
             ("carrier-pigeon://x", ErrorKind::InvalidInput, "unknown scheme \"carrier-pigeon\""),
+            ("mysql+srv://u@h/d", ErrorKind::InvalidInput, "unknown scheme"),
+            ("jdbc:sqlserver://h;password=p", ErrorKind::InvalidInput, "jdbc:postgresql://"),
             ("redis://", ErrorKind::InvalidInput, "no host"),
             ("redis:///0", ErrorKind::InvalidInput, "no host"),
             ("redis:/\n/a,b", ErrorKind::InvalidInput, "no host"),

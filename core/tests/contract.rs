@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use leasehold::internal::redis::Dialect::{PythonRedisLock, Redisson};
 use leasehold_testkit::contract::{
-    MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness, SqlHarness, SqliteHarness, tests,
+    MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness, SqliteHarness, tests,
 };
-use leasehold_testkit::server::{ServerKind, Shared, SqlKind, SqlServer};
+use leasehold_testkit::server::ServerKind;
 use leasehold_testkit::suite::{self, Test};
 use leasehold_testkit::tier::Tier::{self, Basic, Rest};
 
@@ -42,11 +42,21 @@ fn main() -> ExitCode {
     let redis = REDIS_STORES.iter().map(|&(tier, store, kind, variant)| {
         tests(tier, store, kind.name(), move || RedisHarness::new(kind, variant))
     });
-    let sql = [SqlKind::Postgres, SqlKind::MariaDb, SqlKind::Mysql].map(sql);
-    suite::run("contract", THREADS, local.into_iter().chain(redis).chain(sql).flatten())
+    suite::run(THREADS, local.into_iter().chain(redis).flatten().chain(sql()))
 }
 
-fn sql(kind: SqlKind) -> Vec<Test> {
-    let server = Shared::new(kind.name(), move || SqlServer::start(kind));
-    tests(Rest, kind.name(), kind.name(), move || server.get().map(SqlHarness::new))
+fn sql() -> Vec<Test> {
+    cfg_select! {
+        all(feature = "postgres", feature = "mysql") => {
+            use leasehold_testkit::contract::SqlHarness;
+            use leasehold_testkit::server::{Shared, SqlKind, SqlServer};
+
+            let tests_on = |kind: SqlKind| {
+                let server = Shared::new(kind.name(), move || SqlServer::start(kind));
+                tests(Rest, kind.name(), kind.name(), move || server.get().map(SqlHarness::new))
+            };
+            [SqlKind::Postgres, SqlKind::MariaDb, SqlKind::Mysql].into_iter().flat_map(tests_on).collect()
+        }
+        _ => Vec::new(),
+    }
 }

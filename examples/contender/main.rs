@@ -2,7 +2,7 @@
 //!
 //! It reads one command per line from stdin, and reports one event per line on stdout. It reads a
 //! counter after acquiring the lock and writes the next value later, which is correct only under the
-//! lock. Each critical section is logged with `leasehold_testkit::oracle`, so that the demo can check
+//! lock. Each critical section is logged with `leasehold_testkit_base::oracle`, so that the demo can check
 //! for overlaps.
 
 use std::error::Error;
@@ -10,7 +10,7 @@ use std::io::{self, BufRead, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold_testkit::oracle::Log;
+use leasehold_testkit_base::oracle::Log;
 
 const TTL: Duration = Duration::from_secs(2);
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_testkit::oracle::CheckResult;
+use leasehold_testkit_base::oracle::CheckResult;
 
 use crate::contender::Event;
 use crate::scenario::{Observed, TTL};

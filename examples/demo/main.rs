@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use contender::Program;
-use leasehold_testkit::{Language, swift_program};
+use leasehold_testkit_base::{Language, swift_program};
 use redis::Redis;
 use scenario::{DemoError, Scenario};
 use screen::Screen;
@@ -76,7 +76,7 @@ async fn demo() -> Result<bool, DemoError> {
         observed = scenario.run() => observed?,
         () = signals.any() => return Err(DemoError::Interrupted),
     };
-    let verdict = leasehold_testkit::oracle::check_logs(dir.path())?;
+    let verdict = leasehold_testkit_base::oracle::check_logs(dir.path())?;
     Ok(checks::report(&checks::check(&observed, &verdict)))
 }
 

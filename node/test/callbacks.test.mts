@@ -7,7 +7,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import {
   DeadlockError,
-  InvalidInputError,
   LoadFailedError,
   Manager,
   PermanentFailure,

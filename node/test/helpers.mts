@@ -19,7 +19,7 @@ import type { Client, Leader } from "leasehold";
 export const TEST_TIMEOUT = 60_000;
 
 /** Returns the iteration count `normal`, or `full` in `make soak`. */
-export function scaled(normal: number, full: number): number {
+export function scaled<T>(normal: T, full: T): T {
   return process.env["LEASEHOLD_SOAK"] ? full : normal;
 }
 

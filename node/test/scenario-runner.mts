@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
-import { basename, join } from "node:path";
+import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -32,6 +32,7 @@ import {
   TEST_TIMEOUT,
   REPO_ROOT,
   TARGET_DIR,
+  scaled,
   waitUntilFree,
   waitForWaiters,
   redis,
@@ -44,6 +45,17 @@ import { runRecipeStep } from "./scenario-recipes.mjs";
 const LACKS: Record<string, string[]> = { memory: ["proxy", "processes"], sqlite: ["proxy"] };
 
 const SCENARIO_DIR = join(REPO_ROOT, "testkit", "scenarios");
+
+/**
+ * Redis runs all scenarios. The package has no logic of its own for a store, so the other stores run
+ * only one group, except in a soak run.
+ */
+function filesFor(store: Store): string[] {
+  const all = readdirSync(SCENARIO_DIR).filter(
+    (name) => name.endsWith(".json") && name !== "schema.json",
+  );
+  return store.name === "redis" ? all : scaled(["exclusion.json"], all);
+}
 
 export interface Step {
   readonly do: string;
@@ -479,16 +491,11 @@ async function resultCode(action: () => unknown): Promise<string> {
  * under `language`, for the table in FEATURES.md.
  */
 export function defineScenarios(
-  language: string,
   store: Store,
   open: (url: string) => Client,
 ): void {
-  const results = join(TARGET_DIR, "scenarios", `${language}.tsv`);
-  mkdirSync(join(TARGET_DIR, "scenarios"), { recursive: true });
   describe(store.name, { skip: store.skip }, () => {
-    for (const file of readdirSync(SCENARIO_DIR).filter(
-      (name) => name.endsWith(".json") && name !== "schema.json",
-    )) {
+    for (const file of filesFor(store)) {
       const { scenarios } = JSON.parse(readFileSync(join(SCENARIO_DIR, file), "utf8")) as {
         scenarios: { name: string; needs?: string[]; steps: Step[] }[];
       };
@@ -511,7 +518,6 @@ export function defineScenarios(
           } finally {
             await runner.close();
           }
-          appendFileSync(results, `${basename(file, ".json")}\t${name}\t${store.name}\n`);
         });
       }
     }

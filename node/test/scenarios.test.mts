@@ -1,8 +1,8 @@
-/** The shared scenarios, on every store. */
+/** The shared scenarios. */
 
 import { connect } from "leasehold";
 
 import { STORES } from "./helpers.mjs";
 import { defineScenarios } from "./scenario-runner.mjs";
 
-STORES.forEach((store) => defineScenarios("node", store, connect));
+STORES.forEach((store) => defineScenarios(store, connect));

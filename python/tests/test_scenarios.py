@@ -1,4 +1,4 @@
-"""Runs the cross-language scenarios in testkit/scenarios/*.json on every store."""
+"""Runs the cross-language scenarios in testkit/scenarios/*.json."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ import leasehold
 import pytest
 from conftest import (
     REDIS_URL,
+    SOAK,
     TARGET,
     TIMEOUT,
     Redis,
@@ -36,12 +37,16 @@ STORES = {
     "sqlite": {"proxy"},
     "redis": {"proxy"} if REDIS_URL else set(),
 }
+#: Redis runs all scenarios. The package has no logic of its own for a store, so the other stores run
+#: only this group, except in a soak run and in the tests of a release.
+SAMPLED_GROUP = "exclusion"
 SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
     (path.stem, scenario["name"], store, scenario["steps"])
     for path in sorted(SCENARIO_DIR.glob("*.json"))
     if path.stem != "schema"
     for scenario in json.loads(path.read_text())["scenarios"]
     for store, lacks in STORES.items()
+    if store == "redis" or path.stem == SAMPLED_GROUP or SOAK or REDIS_URL
     if lacks.isdisjoint(scenario.get("needs", []))
 ]
 
@@ -56,15 +61,6 @@ with leasehold.connect(url).lock(name, ttl=int(ttl) / 1000):
 Step = dict[str, Any]
 OPTIONS = ("renew", "priority", "deadlock_priority", "note", "max_queue", "on_unavailable")
 _T = TypeVar("_T")
-
-
-@pytest.fixture(scope="module")
-def results_file() -> Path:
-    """The file that lists the passed scenarios, from which the table in FEATURES.md is generated.
-    Several workers append to it, so the Makefile truncates it first."""
-    file = TARGET / "scenarios" / "python.tsv"
-    file.parent.mkdir(exist_ok=True)
-    return file
 
 
 def seconds(step: Step, key: str) -> float | None:
@@ -403,16 +399,13 @@ class ScenarioRunner:
 
 
 @pytest.mark.parametrize(
-    ("group", "name", "store", "steps"),
-    SCENARIOS,
+    ("store", "steps"),
+    [(store, steps) for _, _, store, steps in SCENARIOS],
     ids=[f"{group}: {name}-{store}" for group, name, store, _ in SCENARIOS],
 )
 def test_scenario(
-    group: str,
-    name: str,
     store: str,
     steps: list[Step],
-    results_file: Path,
     request: pytest.FixtureRequest,
     tmp_path: Path,
 ) -> None:
@@ -436,8 +429,6 @@ def test_scenario(
                 raise AssertionError(f"step {number}: {step}: {error}") from error
     finally:
         runner.stop()
-    with results_file.open("a") as file:
-        file.write(f"{group}\t{name}\t{store}\n")
 
 
 def test_every_step_matches_schema() -> None:

@@ -37,11 +37,12 @@ endef
 .PHONY: build build-rust
 build: build-rust place-python place-node ## Build the Rust libraries, programs and tests, and the Python and Node packages
 build-rust: preflight $(VENV)/ready
-	@$(SUITE) run build -- cargo build $(WORKSPACE) --exclude leasehold-uniffi --lib --tests
+	@$(SUITE) run build -- cargo build $(TESTED) --lib --tests
 
-# A first run of the demo should be quick, so it leaves out etcd, the dashboard and most of the test kit.
-DEMO_PACKAGES := --no-default-features $(addprefix -p leasehold-,cli examples testkit python node)
-DEMO_TARGETS := --lib $(addprefix --bin ,leasehold demo demo-contender oracle-step)
+# The test kit is left out. It is a development dependency, so `--examples` still selects the features of
+# the tests, which then reuse all of this build.
+DEMO_PACKAGES := $(TESTED) --exclude leasehold-testkit
+DEMO_TARGETS := --lib --examples $(addprefix --bin ,leasehold demo demo-contender oracle-step)
 .PHONY: build-demo compile-demo
 build-demo: preflight $(VENV)/ready ## Build only what the demo runs: the command, and the Python and Node packages
 	@$(call together,compile-demo,node/node_modules/ready)

@@ -64,13 +64,12 @@ WITH_VENV := PATH=$(VENV)/bin:$$PATH
 check-python: $(VENV)/for-check ## Check the types, lints and formatting of the Python code
 	@$(WITH_VENV) MYPYPATH=$(CURDIR)/python/python $(SUITE) run python-types -- bash -exc ' \
 	  mypy --strict --exclude frameworks examples; \
-	  mypy --strict scripts/scenarios; \
 	  mypy --strict scripts/public-api; \
 	  mypy --strict scripts/version; \
 	  mypy --strict packaging/notices; \
 	  mypy --strict docs/site ops/tests scripts/tests; \
 	  mypy --strict docs/tests; \
-	  ruff check --config python/pyproject.toml scripts/{scenarios,public-api,version,tests} packaging/notices \
+	  ruff check --config python/pyproject.toml scripts/{public-api,version,tests} packaging/notices \
 	    docs/site docs/tests ops/tests; \
 	  cd python; mypy --strict .; mypy --strict --platform win32 --no-warn-unreachable python; \
 	  ruff check .; ruff format --check .'

@@ -56,6 +56,24 @@ FEATURES := --features etcd
 # checks therefore select the whole workspace, and narrow it down by target. Development dependencies only
 # count if a test or an example is selected, so a command that needs neither adds `--examples`.
 WORKSPACE := --workspace $(FEATURES)
+# The basic build has only memory, SQLite and Redis, and the command lacks `serve` and `top`.
+BASIC_WORKSPACE := --workspace --no-default-features \
+  $(addprefix --exclude leasehold-,sql etcd zookeeper bench fuzz uniffi bindgen wasm wasm-bindgen)
+
+# `make demo` and the tier `basic` share the basic build. Together with any other goal, or with
+# TEST_BUILD=full, they use the full one, so that nothing is compiled twice.
+BASIC_GOALS := demo test test-rust test-python test-node test-demo
+ifndef TEST_BUILD
+  TEST_BUILD := $(if $(filter-out $(BASIC_GOALS) basic,$(MAKECMDGOALS) $(TIER)),full,basic)
+endif
+export TEST_BUILD
+ifeq ($(TEST_BUILD),basic)
+  TESTED := $(BASIC_WORKSPACE)
+else ifeq ($(TEST_BUILD),full)
+  TESTED := $(WORKSPACE)
+else
+  $(error TEST_BUILD must be basic or full, not "$(TEST_BUILD)")
+endif
 
 SUITE := scripts/suite
 TOOLCHAIN := scripts/toolchain

@@ -8,20 +8,19 @@
 test-rest: preflight ## Run what `make test-all` adds to `make test`
 	@$(call summarize,rest-suites)
 
-# Where the suites record what the tables in FEATURES.md and the linearizability check are made from.
-SCENARIO_RESULTS := $(CARGO_TARGET_DIR)/scenarios
+# Where the fault tests record the histories for the linearizability check.
 HISTORIES := $(CARGO_TARGET_DIR)/histories
 
 .PHONY: basic-suites rest-suites
 basic-suites: basic-set-up
-	@rm -rf $(SCENARIO_RESULTS) $(HISTORIES)
+	@rm -rf $(HISTORIES)
 	@TIER=basic $(call together,test-rust test-simulate test-demo,test-python test-node,basic-set-up)
 
 BINDINGS := test-python test-node test-kotlin test-wasm test-swift
 INTEGRATIONS := test-ops test-dashboard $(addprefix test-frameworks-,python node jvm)
 rest-suites: rest-set-up
 	@TIER=rest $(call together,test-rust-shared test-demo $(INTEGRATIONS),$(BINDINGS) test-samples test-docs,$(REST_SET_UP)) || code=$$?; \
-	  TIER=rest $(SUBMAKE) --keep-going $(addprefix -o ,$(REST_SET_UP)) test-rust-faults test-porcupine test-scenarios; \
+	  TIER=rest $(SUBMAKE) --keep-going $(addprefix -o ,$(REST_SET_UP)) test-rust-faults test-porcupine; \
 	  exit $${code:-0}
 
 # Set-up: the compiler runs while the downloads do. Large downloads belong here, because unpacking
@@ -56,7 +55,7 @@ peers: ## Download and build the third-party lock libraries for the interoperabi
 
 # Most tests wait more than they compute, so they use more workers than there are cores.
 export RUST_TEST_THREADS ?= 4
-CARGO_TEST := env LEASEHOLD_PROGRAMS=$(PROGRAMS) cargo test $(WORKSPACE) --no-fail-fast
+CARGO_TEST := env LEASEHOLD_PROGRAMS=$(PROGRAMS) cargo test $(TESTED) --no-fail-fast
 PYTEST := $(VENV)/bin/python -m pytest -p no:cacheprovider
 PYTEST_WORKERS := --numprocesses 3 --dist worksteal
 
@@ -170,21 +169,7 @@ test-frameworks-jvm: basic-set-up compile-languages place-kotlin ## Test the Spr
 	@$(SUITE) run frameworks-jvm --needs '$(TOOLCHAIN) kotlin && $(FETCH_SERVER) redis' --absent 2 -- \
 	  env MAVEN_PROJECT=$(FRAMEWORKS)/jvm/spring-boot $(MAVEN) verify
 
-# The next two suites check what the others have recorded, so they must run after them.
-.PHONY: test-porcupine test-scenarios
+# This checks what the fault tests have recorded, so it must run after them.
+.PHONY: test-porcupine
 test-porcupine:
 	@$(SUITE) run porcupine --absent 2 -- scripts/porcupine .cache/porcupine $(HISTORIES)
-
-test-scenarios:
-	@$(SUITE) run scenarios --absent 2 -- $(PYTHON) scripts/scenarios check $(SCENARIO_RESULTS)
-
-.PHONY: scenarios
-scenarios: rest-set-up ## Run the scenarios in all languages, and update the tables in FEATURES.md
-	rm -rf $(SCENARIO_RESULTS)
-	$(CARGO_TEST) --test contract --test behaviour
-	$(PYTEST) $(PYTEST_WORKERS) --quiet python/tests/test_scenarios.py
-	npm test --silent --prefix node scenarios
-	npm test --silent --prefix bindings/wasm scenarios
-	bindings/swift/scripts/swift test Scenario
-	$(MAVEN) surefire:test -Dtest=ScenariosTest
-	$(PYTHON) scripts/scenarios write $(SCENARIO_RESULTS)

@@ -4,69 +4,44 @@
 //! The tests of the library, its bindings and third-party stores use this crate. Do not use it in
 //! production code.
 
-mod binaries;
-mod language;
-pub mod oracle;
-pub mod permit_checker;
-mod tempdir;
-
-pub use binaries::binary;
-pub use language::{Language, Runner, swift_program};
-pub use tempdir::{tempdir, tempdir_in_memory};
-
-// The demo uses only the items above.
-#[cfg(feature = "full")]
 pub mod backend;
-#[cfg(feature = "full")]
 pub mod contract;
-#[cfg(feature = "full")]
 pub mod deployments;
-#[cfg(feature = "full")]
 mod fenced_resource;
-#[cfg(feature = "full")]
 pub mod history;
-#[cfg(feature = "full")]
 pub mod interop;
-#[cfg(feature = "full")]
 mod manual_clock;
-#[cfg(feature = "full")]
 mod manual_poller;
-#[cfg(feature = "full")]
 pub mod model;
-#[cfg(feature = "full")]
 mod need;
-#[cfg(feature = "full")]
+pub mod permit_checker;
 mod process;
-#[cfg(feature = "full")]
 mod property;
-#[cfg(feature = "full")]
 pub mod proxy;
-#[cfg(feature = "full")]
 mod random;
-#[cfg(feature = "full")]
 mod scale;
-#[cfg(feature = "full")]
 pub mod server;
-#[cfg(feature = "full")]
 pub mod sim;
-#[cfg(feature = "full")]
 pub mod suite;
-#[cfg(feature = "full")]
+mod tempdir;
 pub mod tier;
-#[cfg(feature = "full")]
 mod virtual_time;
-#[cfg(feature = "full")]
 mod writer_lock;
 
-#[cfg(feature = "full")]
-pub use {
-    fenced_resource::FencedResource,
-    manual_clock::ManualClock,
-    manual_poller::ManualPoller,
-    process::Process,
-    property::property,
-    random::SeededRandom,
-    scale::{scaled, soak},
-    virtual_time::VirtualRuntime,
-    writer_lock::{WriterLockGuard, pause_between_transactions},
-};
+pub use fenced_resource::FencedResource;
+pub use leasehold_testkit_base::{Language, Runner, binary, oracle, swift_program};
+pub use manual_clock::ManualClock;
+pub use manual_poller::ManualPoller;
+pub use process::Process;
+pub use property::property;
+pub use random::SeededRandom;
+pub use scale::{scaled, soak};
+pub use tempdir::{tempdir, tempdir_in_memory};
+pub use virtual_time::VirtualRuntime;
+pub use writer_lock::{WriterLockGuard, pause_between_transactions};
+
+// A development dependency cannot be optional, so tests get these clients from here.
+#[cfg(feature = "sql")]
+pub use {mysql, postgres};
+#[cfg(feature = "zookeeper")]
+pub use {spawns_core, zookeeper_client};

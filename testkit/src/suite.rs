@@ -2,9 +2,7 @@
 //!
 //! A test that cannot run is reported as ignored, with the reason, and never as passed.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
@@ -132,52 +130,11 @@ pub fn completion(name: &str, result: Result<(), String>) -> Outcome {
 
 /// Runs the selected tests on `threads` threads, unless the command line says otherwise. Tests that
 /// mostly wait for deadlines need more threads than there are cores.
-///
-/// A run without a filter writes the results to `target/scenarios/NAME-TIER.tsv`, from which
-/// `scripts/scenarios` generates the tables in FEATURES.md.
 #[must_use]
-pub fn run(name: &str, threads: usize, tests: impl IntoIterator<Item = Test>) -> ExitCode {
-    let results = Arc::<Mutex<Vec<(Tier, String)>>>::default();
-    let trial = |Test { tier, name, run }| {
-        let results = Arc::clone(&results);
-        Trial::ignorable_test(name.clone(), move || {
-            let completion = run()?;
-            let line = match &completion {
-                Completion::Completed => format!("{name}\tpassed\t\n"),
-                Completion::Ignored { reason } => {
-                    let reason = reason.as_deref().unwrap_or_default().replace('\n', " ");
-                    format!("{name}\tignored\t{reason}\n")
-                }
-            };
-            results.lock().unwrap_or_else(PoisonError::into_inner).push((tier, line));
-            Ok(completion)
-        })
-    };
-    let trials = tests.into_iter().filter(|test| test.tier.is_selected()).map(trial).collect();
+pub fn run(threads: usize, tests: impl IntoIterator<Item = Test>) -> ExitCode {
+    let selected = tests.into_iter().filter(|test| test.tier.is_selected());
+    let trials = selected.map(|test| Trial::ignorable_test(test.name, test.run)).collect();
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(threads);
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    if conclusion.num_filtered_out == 0 {
-        write_results(name, &results.lock().unwrap_or_else(PoisonError::into_inner));
-    }
-    conclusion.exit_code()
-}
-
-fn write_results(name: &str, results: &[(Tier, String)]) {
-    for tier in [Tier::Basic, Tier::Rest] {
-        let lines = results.iter().filter(|(other, _)| *other == tier);
-        let text: String = lines.map(|(_, line)| line.as_str()).collect();
-        if !text.is_empty() {
-            let file = results_dir().join(format!("{name}-{}.tsv", tier.name()));
-            std::fs::write(file, text).expect("write the results");
-        }
-    }
-}
-
-fn results_dir() -> PathBuf {
-    // The test is target/<profile>/deps/<test>.
-    let test = std::env::current_exe().expect("path of the test executable");
-    let dir = test.ancestors().nth(3).expect("target directory").join("scenarios");
-    std::fs::create_dir_all(&dir).expect("create the results directory");
-    dir
+    libtest_mimic::run(&arguments, trials).exit_code()
 }

@@ -16,7 +16,7 @@ pub fn tempdir(test: &str) -> std::io::Result<TempDir> {
 }
 
 /// Creates a temporary directory in `/dev/shm` to avoid disk latency, or falls back to [`tempdir`].
-/// Do not use it to test durability.
+/// Its files survive a killed process, so it suits every test but those of the disk itself.
 ///
 /// # Errors
 /// If the directory cannot be created.

@@ -19,16 +19,6 @@ impl Tier {
         if server == "redis" { Self::Basic } else { Self::Rest }
     }
 
-    /// Returns the tier's name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Basic => "basic",
-            Self::Rest => "rest",
-            Self::Soak => "soak",
-        }
-    }
-
     /// Returns whether this run includes the tier.
     ///
     /// # Panics

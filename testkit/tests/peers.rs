@@ -80,7 +80,7 @@ fn main() -> std::process::ExitCode {
     }));
     let layouts = vec![Library::by_name("redis-py"), Library::by_name("redisson")];
     trials.push(trial("layouts_exclude_each_other", layouts, layouts_exclude_each_other));
-    suite::run("peers", 6, trials)
+    suite::run(6, trials)
 }
 
 fn trial(

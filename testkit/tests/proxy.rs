@@ -55,7 +55,7 @@ fn main() -> std::process::ExitCode {
             })
         })
     };
-    suite::run("proxy", 4, TESTS.map(trial))
+    suite::run(4, TESTS.map(trial))
 }
 
 fn client(proxy: &Proxy) -> RedisConnection {

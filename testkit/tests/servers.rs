@@ -60,7 +60,7 @@ fn main() -> std::process::ExitCode {
             suite::completion(kind.name(), bin_dir(kind.name()).map(|_| sql_exits_with_test(kind)))
         }));
     }
-    suite::run("servers", 4, trials)
+    suite::run(4, trials)
 }
 
 fn default_setup(setup: RedisSetup) -> RedisSetup {

@@ -5,4 +5,4 @@ import { connect } from "leasehold-wasm";
 import { defineScenarios } from "./scenario-runner.mjs";
 import { REDIS, TRANSPORTS } from "./stores.mjs";
 
-defineScenarios("wasm-rest", REDIS, (url) => connect(url, { transport: TRANSPORTS.rest }));
+defineScenarios(REDIS, (url) => connect(url, { transport: TRANSPORTS.rest }));

@@ -5,5 +5,5 @@ import { connect } from "leasehold-wasm";
 import { defineScenarios } from "./scenario-runner.mjs";
 import { REDIS, TRANSPORTS } from "./stores.mjs";
 
-defineScenarios("wasm", { name: "memory", skip: false, url: () => "memory://" }, connect);
-defineScenarios("wasm", REDIS, (url) => connect(url, { transport: TRANSPORTS.ioredis }));
+defineScenarios({ name: "memory", skip: false, url: () => "memory://" }, connect);
+defineScenarios(REDIS, (url) => connect(url, { transport: TRANSPORTS.ioredis }));

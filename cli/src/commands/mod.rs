@@ -9,6 +9,7 @@ pub(crate) mod force_release;
 pub(crate) mod jobs;
 pub(crate) mod ls;
 pub(crate) mod man;
+#[cfg(feature = "sql")]
 pub(crate) mod migrate;
 pub(crate) mod request_release;
 pub(crate) mod reshard;

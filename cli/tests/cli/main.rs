@@ -9,6 +9,7 @@ mod inspect;
 mod lock_modes;
 mod loss;
 mod manager_config;
+#[cfg(feature = "sql")]
 mod migrate;
 mod min_hold;
 mod on_unavailable;

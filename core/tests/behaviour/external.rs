@@ -4,23 +4,18 @@ use std::process::Command;
 
 use leasehold::{ReleaseStatus, block_on};
 use leasehold_testkit::deployments::URL_VARIABLE;
-use leasehold_testkit::server::{
-    RedisServer, RedisSetup, ServerKind, SqlKind, SqlServer, on_redis,
-};
-use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::suite::Test;
 use leasehold_testkit::tier::Tier;
 
 use crate::common::support::{TIMEOUT, acquire, connect};
 
 pub(crate) fn tests() -> Vec<Test> {
     let redis = || on_redis(&RedisSetup::new(ServerKind::Redis).password("canary"), check_redis);
-    let postgres = || {
-        let server = SqlServer::start(SqlKind::Postgres);
-        completion("postgresql", server.map(|server| check_postgres(&server)))
-    };
     vec![
         Test::new(Tier::Rest, "test_url::redis_keeps_other_data", redis),
-        Test::new(Tier::Rest, "test_url::postgresql_keeps_other_data", postgres),
+        #[cfg(feature = "postgres")]
+        Test::new(Tier::Rest, "test_url::postgresql_keeps_other_data", check_postgres),
     ]
 }
 
@@ -63,11 +58,18 @@ fn check_redis(server: &RedisServer) {
     }
 }
 
-fn check_postgres(server: &SqlServer) {
-    assert_other_locks_are_kept(&server.url());
-    let query = "SELECT tablename::text FROM pg_tables WHERE schemaname = 'public' ORDER BY 1";
-    assert_eq!(
-        server.connect().run(query),
-        ["leasehold_kv", "leasehold_locks", "leasehold_waiters"]
-    );
+#[cfg(feature = "postgres")]
+fn check_postgres() -> leasehold_testkit::suite::Outcome {
+    use leasehold_testkit::server::{SqlKind, SqlServer};
+
+    let check = |server: SqlServer| {
+        assert_other_locks_are_kept(&server.url());
+        let query = "SELECT tablename::text FROM pg_tables WHERE schemaname = 'public' ORDER BY 1";
+        let tables = server.connect().run(query);
+        assert_eq!(tables, ["leasehold_kv", "leasehold_locks", "leasehold_waiters"]);
+    };
+    leasehold_testkit::suite::completion(
+        "postgresql",
+        SqlServer::start(SqlKind::Postgres).map(check),
+    )
 }

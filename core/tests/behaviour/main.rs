@@ -47,11 +47,11 @@ fn main() -> ExitCode {
     };
     tests.extend(languages::tests());
     if external_url().is_some() {
-        return suite::run("external", EXTERNAL_THREADS, tests);
+        return suite::run(EXTERNAL_THREADS, tests);
     }
-    let others = [recipes::tests(), manager::tests(), external::tests()];
+    let others = [recipes::tests(), manager::tests(), scenarios::tests(), external::tests()];
     tests.extend(others.into_iter().flatten());
-    suite::run("behaviour", THREADS, tests)
+    suite::run(THREADS, tests)
 }
 
 /// The slowest suites come first, so that the threads finish together.

@@ -9,6 +9,7 @@ mod doctor;
 mod etcd;
 mod redis;
 mod redlock;
+#[cfg(all(feature = "postgres", feature = "mysql"))]
 mod sql;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
@@ -26,10 +27,11 @@ fn main() -> ExitCode {
         #[cfg(feature = "etcd")]
         etcd::tests(),
         redis::tests(),
+        #[cfg(all(feature = "postgres", feature = "mysql"))]
         sql::tests(),
         redlock::tests(),
         #[cfg(feature = "zookeeper")]
         zookeeper::tests(),
     ];
-    leasehold_testkit::suite::run("stores", THREADS, suites.into_iter().flatten())
+    leasehold_testkit::suite::run(THREADS, suites.into_iter().flatten())
 }

@@ -7,6 +7,7 @@ mod common;
 mod clock;
 mod cost;
 mod disk;
+#[cfg(all(feature = "postgres", feature = "mysql"))]
 mod fencing_sql;
 mod interop;
 mod leaks;
@@ -27,11 +28,12 @@ fn main() -> ExitCode {
         leaks::tests(),
         cost::tests(),
         interop::tests(report),
+        #[cfg(all(feature = "postgres", feature = "mysql"))]
         fencing_sql::tests(),
         disk::tests(),
         clock::tests(),
     ];
-    let code = suite::run("system", THREADS, suites.into_iter().flatten());
+    let code = suite::run(THREADS, suites.into_iter().flatten());
     report.write();
     code
 }

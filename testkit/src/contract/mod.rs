@@ -9,8 +9,10 @@ mod listener;
 mod trials;
 
 pub use fixture::{Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL};
+#[cfg(feature = "sql")]
+pub use harness::SqlHarness;
 pub use harness::{
-    ClientId, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness, SqlHarness,
+    ClientId, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness,
     SqliteHarness, StoreHarness, dialect_acl, sim_redis,
 };
 pub use listener::RecordingListener;

@@ -2,15 +2,18 @@
 //!
 //! To add a store, add a file with a [`Kind`] and a [`Deployment`], and a line to [`ALL`].
 
+#[cfg(feature = "etcd")]
 mod etcd;
 mod external;
 mod matrix;
 mod memory;
 mod redis;
 mod redlock;
+#[cfg(feature = "sql")]
 mod sql;
 mod sqlite;
 mod target;
+#[cfg(feature = "zookeeper")]
 mod zookeeper;
 
 use std::net::SocketAddr;
@@ -27,7 +30,7 @@ use crate::{Language, Process};
 
 pub use self::redis::mapped_proxies;
 
-/// All deployments.
+/// All deployments of the stores in this build.
 pub const ALL: &[Kind] = &[
     memory::MEMORY,
     sqlite::SQLITE,
@@ -38,11 +41,17 @@ pub const ALL: &[Kind] = &[
     redis::CLUSTER,
     redis::TWEMPROXY,
     redlock::REDLOCK,
+    #[cfg(feature = "sql")]
     sql::POSTGRESQL,
+    #[cfg(feature = "sql")]
     sql::PGBOUNCER,
+    #[cfg(feature = "sql")]
     sql::MARIADB,
+    #[cfg(feature = "sql")]
     sql::MYSQL,
+    #[cfg(feature = "etcd")]
     etcd::ETCD,
+    #[cfg(feature = "zookeeper")]
     zookeeper::ZOOKEEPER,
 ];
 

@@ -77,7 +77,7 @@ impl EtcdCluster {
             let is_replicated = matches!(setup, EtcdSetup::Replicated | EtcdSetup::Partitionable);
             let count = if is_replicated { 3 } else { 1 };
             let members = (0..count).map(|_| Member::new(setup)).collect();
-            let dir = crate::tempdir("etcd").map_err(|error| error.to_string())?;
+            let dir = crate::tempdir_in_memory("etcd").map_err(|error| error.to_string())?;
             let cluster = Self { members, setup, bin_dir: locate::bin_dir("etcd")?, dir };
             if setup == EtcdSetup::MutualTls {
                 certificates::write(cluster.dir.path(), &["127.0.0.1".to_owned()]);

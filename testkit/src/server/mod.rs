@@ -16,6 +16,7 @@ mod setup;
 mod shared;
 mod spawner;
 mod sql;
+#[cfg(feature = "sql")]
 mod sql_connection;
 mod twemproxy;
 mod unprivileged;
@@ -31,6 +32,7 @@ pub use redis_sentinel::RedisSentinels;
 pub use setup::{RedisSetup, ServerKind};
 pub use shared::Shared;
 pub use sql::{SqlKind, SqlServer};
+#[cfg(feature = "sql")]
 pub use sql_connection::SqlConnection;
 pub use twemproxy::Twemproxy;
 pub use unprivileged::accessible_bin_dir;

@@ -51,7 +51,7 @@ impl RedisServer {
     /// If the server fails to start, usually because the configuration is invalid.
     pub fn start(setup: &RedisSetup) -> Result<Self, String> {
         let bin_dir = locate::bin_dir(setup.kind.name())?;
-        let dir = crate::tempdir(setup.kind.name()).map_err(|error| error.to_string())?;
+        let dir = crate::tempdir_in_memory(setup.kind.name()).map_err(|error| error.to_string())?;
         if let Some(names) = &setup.tls {
             super::certificates::write(dir.path(), names);
         }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::daemon::Daemon;
 use super::ports::free_port;
-use super::{SqlConnection, certificates, locate, unprivileged};
+use super::{certificates, locate, unprivileged};
 
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 20;
@@ -162,9 +162,10 @@ impl SqlServer {
     }
 
     /// Connects as the superuser.
+    #[cfg(feature = "sql")]
     #[must_use]
-    pub fn connect(&self) -> SqlConnection {
-        SqlConnection::open(&self.url())
+    pub fn connect(&self) -> super::SqlConnection {
+        super::SqlConnection::open(&self.url())
     }
 
     /// Returns the database product.

@@ -70,7 +70,7 @@ impl ZooKeeperEnsemble {
                 servers: (0..count).map(server).collect(),
                 tls_port: free_port(),
                 bin_dir: locate::bin_dir("zookeeper")?,
-                dir: crate::tempdir("zookeeper").map_err(|error| error.to_string())?,
+                dir: crate::tempdir_in_memory("zookeeper").map_err(|error| error.to_string())?,
             };
             ensemble.configure(setup).expect("write the configuration");
             match ensemble.start_stopped_servers() {

@@ -22,7 +22,7 @@ fn main() -> std::process::ExitCode {
         trial("connections_match_real_server", connections::connections_match_real_server),
         trial("expiry_matches_real_server", expiry::expiry_matches_real_server),
     ];
-    suite::run("sim_redis", 4, trials)
+    suite::run(4, trials)
 }
 
 fn trial(name: &'static str, test: fn(&mut ServerPair)) -> Test {

@@ -3,13 +3,12 @@ import XCTest
 
 @testable import Leasehold
 
-/// Runs testkit/scenarios/*.json, which every language shares, on each store.
+/// Runs testkit/scenarios/*.json, which every language shares, on Redis. The package has no logic of its
+/// own for a store, so the other stores run only one group, except in a soak run.
 @available(macOS 15, iOS 18, *)
 final class ScenariosTests: XCTestCase {
     private static let concurrency = 4
-
-    /// Lists the scenarios that passed. The table in FEATURES.md is generated from it.
-    private static let report = Mutex("")
+    private static let isSoak = ProcessInfo.processInfo.environment["LEASEHOLD_SOAK"]?.isEmpty == false
 
     func testMemory() async throws { try await runScenarios(on: .memory) }
     func testSQLite() async throws { try await runScenarios(on: .sqlite) }
@@ -20,7 +19,8 @@ final class ScenariosTests: XCTestCase {
         let directory = try temporaryDirectory()
         let scenarios = try Scenario.all().filter {
             let needs = $0.needs ?? []
-            return (store == .redis || !needs.contains("proxy")) && (store != .memory || !needs.contains("processes"))
+            let isSupported = !needs.contains("proxy") && (store != .memory || !needs.contains("processes"))
+            return store == .redis || (isSupported && (Self.isSoak || $0.file == "exclusion"))
         }
         XCTAssertFalse(scenarios.isEmpty)
 
@@ -28,7 +28,6 @@ final class ScenariosTests: XCTestCase {
             do {
                 let runner = try Runner(url: await store.newURL(in: directory), proxy: scenario.usesProxy ? redis : nil)
                 try await runner.run(scenario.steps)
-                Self.report.withLock { $0 += "\(scenario.file)\t\(scenario.name)\t\(store)\n" }
             } catch {
                 XCTFail("\(scenario.file).json, \"\(scenario.name)\", on \(store): \(error)")
             }
@@ -42,8 +41,6 @@ final class ScenariosTests: XCTestCase {
                 group.addTask { while let scenario = queue.withLock({ $0.popFirst() }) { await run(scenario) } }
             }
         }
-        try FileManager.default.createDirectory(atPath: "\(cargoTarget)/scenarios", withIntermediateDirectories: true)
-        try Self.report.withLock { $0 }.write(toFile: "\(cargoTarget)/scenarios/swift.tsv", atomically: true, encoding: .utf8)
     }
 }
 

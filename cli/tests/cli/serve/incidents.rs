@@ -100,7 +100,7 @@ fn health_check_responds_before_any_store_does() {
 #[test]
 fn server_exits_only_if_no_store_can_list_locks() {
     let fixture = Fixture::new();
-    let url = "redis://127.0.0.1:1?lua=no";
+    let url = "redis://127.0.0.1:1?protocol=2";
     let server = with_other_store(&fixture, url);
     server.wait_for("/api/locks", |list| list["stores"][1]["state"] == "unsupported");
     assert!(!server.series().concat().contains(r#"store="other""#), "this is not an outage");

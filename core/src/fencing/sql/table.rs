@@ -36,6 +36,8 @@ use crate::{Name, Result};
 /// PostgreSQL, with the crate `postgres`:
 ///
 /// ```no_run
+/// # #[cfg(feature = "postgres")] mod example {
+/// # use leasehold_testkit::postgres;
 /// # use leasehold::fencing::sql::{Dialect, FencingTable};
 /// # fn pay(client: &mut postgres::Client, fence: u64) -> Result<bool, Box<dyn std::error::Error>> {
 /// let fences = FencingTable::new(Dialect::Postgres, "fences")?;
@@ -44,7 +46,7 @@ use crate::{Name, Result};
 /// for statement in fences.validate() {
 ///     changed = transaction.execute(&statement, &[&"account:42", &(fence as i64)])?;
 /// }
-/// # Ok(changed > 0) }
+/// # Ok(changed > 0) } }
 /// ```
 ///
 /// MySQL and MariaDB, with the crate `mysql`. They need two statements because, depending on the
@@ -52,6 +54,8 @@ use crate::{Name, Result};
 /// and an accepted token:
 ///
 /// ```no_run
+/// # #[cfg(feature = "mysql")] mod example {
+/// # use leasehold_testkit::mysql;
 /// # use leasehold::fencing::sql::{Dialect, FencingTable};
 /// # use mysql::{TxOpts, prelude::Queryable};
 /// # fn pay(client: &mut mysql::Conn, fence: u64) -> Result<bool, Box<dyn std::error::Error>> {
@@ -61,7 +65,7 @@ use crate::{Name, Result};
 ///     transaction.exec_drop(&statement, ("account:42", fence))?;
 /// }
 /// let changed = transaction.affected_rows(); // The count of the last statement.
-/// # Ok(changed > 0) }
+/// # Ok(changed > 0) } }
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FencingTable {

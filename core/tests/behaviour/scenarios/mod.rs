@@ -9,7 +9,7 @@ mod runner;
 use std::path::Path;
 
 use leasehold_testkit::deployments::{MatrixCase, Target};
-use leasehold_testkit::suite::Need;
+use leasehold_testkit::suite::{self, Need, Test};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -93,4 +93,18 @@ pub(crate) fn cases() -> Vec<MatrixCase> {
     }
     assert!(!cases.is_empty(), "no scenarios were found");
     cases
+}
+
+pub(crate) fn tests() -> Vec<Test> {
+    suite::standalone("scenarios", leasehold_testkit::cases![none_is_skipped_on_redis])
+}
+
+/// A deployment ignores a scenario whose needs it does not meet, so one could otherwise run nowhere.
+fn none_is_skipped_on_redis() {
+    let client = leasehold::connect("redis://unused").expect("a client");
+    let capabilities = client.capabilities().expect("the capabilities");
+    for case in cases() {
+        let unmet = Need::unmet(case.needs, &capabilities, &[Need::Processes, Need::Proxy]);
+        assert_eq!(unmet, None, "{}", case.name);
+    }
 }

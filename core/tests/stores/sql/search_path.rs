@@ -3,8 +3,9 @@
 use leasehold::fencing::sql::{Dialect, FencingTable};
 use leasehold::{ErrorKind, block_on};
 use leasehold_testkit::cases;
+use leasehold_testkit::postgres;
+use leasehold_testkit::postgres::{Client, NoTls};
 use leasehold_testkit::server::SqlServer;
-use postgres::{Client, NoTls};
 
 use super::connecting::{create_user, url};
 use super::{Case, parse};

@@ -3,7 +3,7 @@
 use leasehold::{ErrorKind, ReleaseStatus, block_on};
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::ZooKeeperEnsemble;
-use zookeeper_client::{self as zk, Acl, Acls, AuthId, CreateMode, Permission};
+use leasehold_testkit::zookeeper_client::{self as zk, Acl, Acls, AuthId, CreateMode, Permission};
 
 use super::{await_waiters, raw_client};
 use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect};

@@ -3,7 +3,7 @@
 use leasehold::block_on;
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::{ZooKeeperEnsemble, ZooKeeperSetup};
-use zookeeper_client::{Acls, CreateMode};
+use leasehold_testkit::zookeeper_client::{Acls, CreateMode};
 
 use super::raw_client;
 use crate::doctor::{assert_findings, diagnose};

@@ -11,9 +11,10 @@ use leasehold::block_on;
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::join;
 use leasehold_testkit::server::{Shared, ZooKeeperEnsemble, ZooKeeperSetup};
+use leasehold_testkit::spawns_core;
 use leasehold_testkit::suite::{self, Test};
 use leasehold_testkit::tier::Tier;
-use zookeeper_client as zk;
+use leasehold_testkit::zookeeper_client as zk;
 
 use crate::support::{TIMEOUT, await_waiters};
 

@@ -5,9 +5,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use leasehold::fencing::sql::Dialect;
-use mysql::consts::CapabilityFlags;
-use mysql::prelude::Queryable;
-use postgres::error::SqlState;
+use leasehold_testkit::mysql;
+use leasehold_testkit::mysql::consts::CapabilityFlags;
+use leasehold_testkit::mysql::prelude::Queryable;
+use leasehold_testkit::postgres;
+use leasehold_testkit::postgres::error::SqlState;
 
 /// Long enough for any lock wait that is expected to succeed.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(120);

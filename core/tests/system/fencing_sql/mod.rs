@@ -17,7 +17,7 @@ const ISOLATION_LEVELS: [&str; 4] =
     ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
 pub(crate) fn tests() -> Vec<Test> {
-    let mut tests = suite::tests(Tier::Basic, "fencing_sql::sqlite", CASES, on_sqlite);
+    let mut tests = suite::tests(Tier::Rest, "fencing_sql::sqlite", CASES, on_sqlite);
     let cases = [CASES, CONCURRENT_CASES].concat();
     let [postgres, mariadb] =
         SqlKind::ALL.map(|kind| Shared::new(kind.name(), move || SqlServer::start(kind)));

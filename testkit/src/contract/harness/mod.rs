@@ -3,6 +3,7 @@
 mod memory;
 mod redis;
 mod sim_redis;
+#[cfg(feature = "sql")]
 mod sql;
 mod sqlite;
 
@@ -18,6 +19,7 @@ use crate::suite::Need;
 pub use memory::MemoryHarness;
 pub use redis::{MINIMAL_ACL, RedisHarness, RedisVariant, dialect_acl};
 pub use sim_redis::{SimRedisHarness, sim_redis};
+#[cfg(feature = "sql")]
 pub use sql::SqlHarness;
 pub use sqlite::SqliteHarness;
 

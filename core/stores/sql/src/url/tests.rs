@@ -79,8 +79,6 @@ fn errors_name_the_invalid_part() {
         ("postgres://u@/d?host=/run&sslmode=require", "Unix socket"),
         ("postgres://u@h/d?connect_timeout=1s", "whole seconds"),
         ("postgres://u@h/d?sslmod=require", "\"sslmod\""),
-        ("mysql+srv://u@h/d", "unknown scheme"),
-        ("jdbc:sqlserver://h;password=p", "jdbc:postgresql://"),
         ("jdbc:mariadb://u@h/d?timezone=UTC&dialect=shedlock", "time zone"),
         ("mysql://u@h/d?schema=s", "\"schema\""),
     ] {

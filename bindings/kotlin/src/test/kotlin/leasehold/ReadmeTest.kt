@@ -36,7 +36,7 @@ internal class ReadmeTest {
     @Test
     fun `the recipes run`() {
         val result = runExample("RecipesKt", "Recipes.kt", "kotlin", Store.SQLITE.url())
-        assertEquals(listOf("true", "SUCCEEDED", "42", "COMPLETED", "[{address=10.0.0.7}]", "order:1", "etcd", ""), result.stdout.lines())
+        assertEquals(listOf("true", "SUCCEEDED", "42", "COMPLETED", "[{address=10.0.0.7}]", "order:1", ""), result.stdout.lines())
     }
 
     /** Checks that the README contains the example, then runs it and asserts that it succeeds. */

@@ -45,21 +45,20 @@ import org.junit.jupiter.api.DynamicContainer.dynamicContainer
 import org.junit.jupiter.api.DynamicTest.dynamicTest
 import org.junit.jupiter.api.TestFactory
 
-/** Runs the scenarios in testkit/scenarios, which all bindings share, on every store. */
+/**
+ * Runs the scenarios in testkit/scenarios, which all bindings share, on Redis. The package has no logic of its own for a store, so the
+ * other stores run only one group, except in a soak run.
+ */
 internal class ScenariosTest {
     @TestFactory
     fun scenarios(): List<DynamicContainer> {
         val files = checkNotNull(File("$REPOSITORY/testkit/scenarios").listFiles { file -> file.name !in setOf("schema.json", "README.md") }).sorted()
         check(files.isNotEmpty())
-        report.parentFile.mkdirs()
-        report.writeText("")
         return Store.entries.map { store ->
-            dynamicContainer(store.name.lowercase(), files.flatMap { tests(it, store) })
+            val selected = if (store == Store.REDIS) files else scaled(files.filter { it.name == "exclusion.json" }, files)
+            dynamicContainer(store.name.lowercase(), selected.flatMap { tests(it, store) })
         }
     }
-
-    /** Lists the scenarios that passed. The table in FEATURES.md is generated from it. */
-    private val report = File("$CARGO_TARGET/scenarios/kotlin.tsv")
 
     private fun tests(file: File, store: Store) =
         Json.parseToJsonElement(file.readText()).jsonObject.getValue("scenarios").jsonArray.map { it.jsonObject }.filter {
@@ -83,7 +82,6 @@ internal class ScenariosTest {
                         runner.close()
                     }
                 }
-                report.appendText("${file.nameWithoutExtension}\t$name\t${store.name.lowercase()}\n")
             }
         }
 }

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.Assumptions.assumeTrue
 internal val HANG_TIMEOUT: Duration = 60.seconds
 
 /** Returns the iteration count [normal], or [full] in `make soak`. */
-internal fun scaled(normal: Int, full: Int): Int = if (System.getenv("LEASEHOLD_SOAK").isNullOrEmpty()) normal else full
+internal fun <T> scaled(normal: T, full: T): T = if (System.getenv("LEASEHOLD_SOAK").isNullOrEmpty()) normal else full
 
 /** The repository root. Maven runs the tests in bindings/kotlin. */
 internal val REPOSITORY: Path = Path.of("../..").toRealPath()

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use leasehold_testkit::oracle::Log;
+use leasehold_testkit_base::oracle::Log;
 
 fn main() -> ExitCode {
     match step() {

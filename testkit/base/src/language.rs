@@ -104,7 +104,7 @@ impl Language {
         count: usize,
         dir: &Path,
     ) -> Result<Command, String> {
-        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("contenders");
+        let scripts = repository().join("testkit/contenders");
         let mut command = match self {
             Self::Rust => Command::new(binary("leasehold-testkit", "contender")),
             Self::Python => self.runner()?.command(scripts.join("contender.py")),
@@ -130,7 +130,7 @@ impl Language {
         }
         // These languages cannot read the boot clock, so a helper binary logs the section.
         if !matches!(self, Self::Rust | Self::Python) {
-            command.env("STEP", binary("leasehold-testkit", "oracle-step"));
+            command.env("STEP", binary("leasehold-testkit-base", "oracle-step"));
         }
         Ok(command)
     }
@@ -141,7 +141,7 @@ impl Language {
     /// # Errors
     /// If the language is unavailable, has no such program or does not support the store.
     pub fn relay(self, url: &str, steps: usize, last: usize) -> Result<Command, String> {
-        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("contenders");
+        let scripts = repository().join("testkit/contenders");
         let program = match self {
             Self::Python => scripts.join("relay.py"),
             Self::Node => scripts.join("relay.mjs"),
@@ -205,7 +205,7 @@ fn kotlin() -> Result<Runner, String> {
 
 fn repository() -> PathBuf {
     let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest_dir.parent().unwrap_or(manifest_dir).to_owned()
+    manifest_dir.ancestors().nth(2).unwrap_or(manifest_dir).to_owned()
 }
 
 fn require_exists(path: &Path) -> Result<(), String> {

@@ -9,7 +9,7 @@ fn main() -> ExitCode {
         eprintln!("usage: oracle-check DIR");
         return ExitCode::from(2);
     };
-    match leasehold_testkit::oracle::check_logs(Path::new(&dir)) {
+    match leasehold_testkit_base::oracle::check_logs(Path::new(&dir)) {
         Ok(result) => {
             println!("{result}");
             for (first, second) in result.overlaps.iter().take(5) {

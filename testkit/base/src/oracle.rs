@@ -295,7 +295,7 @@ mod tests {
     use super::*;
 
     fn dir_with(lines: &[&str], counter: u64) -> tempfile::TempDir {
-        let dir = crate::tempdir("oracle").unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for (index, line) in lines.iter().enumerate() {
             fs::write(dir.path().join(format!("{index}.log")), line).unwrap();
         }

@@ -1,4 +1,4 @@
-//! Builds the binaries that tests start: this crate's helpers and the `leasehold` CLI.
+//! Builds the binaries that tests start: the test kit's helpers and the `leasehold` CLI.
 //!
 //! Cargo only provides a test with the binaries of its own package. This module builds the others
 //! on demand, with the profile and target directory of the running test.
