@@ -363,7 +363,7 @@ fn check_reacquire(
             .map(|waiter| waiter.attempt)
             .collect();
         for reader in waiting {
-            lock.grant(reader, snapshot, at)?;
+            lock.hand_off(reader, snapshot, at)?;
         }
     }
     Ok(())
