@@ -89,14 +89,19 @@ impl Leader {
         let _ = self.0.flight.started.set((Arc::clone(lease.state()), self.0.flights.now()));
     }
 
-    /// Admits no further followers, and returns whether there are any. The claim is checked afterwards.
-    pub(super) fn close(&self) -> bool {
+    /// Admits no further followers.
+    pub(super) fn close(&self) {
         self.0.close();
+    }
+
+    pub(super) fn has_followers(&self) -> bool {
         Arc::strong_count(&self.0.flight) > 1
     }
 
-    pub(super) fn finish(&self, result: Loaded, is_claim_intact: bool) {
-        let _ = self.0.flight.outcome.set(Some((result, is_claim_intact)));
+    /// Passes `result` to the followers. Unless it `is_current`, which an intact claim shows, it reaches
+    /// only those whose call began before the loader started.
+    pub(super) fn finish(&self, result: Loaded, is_current: bool) {
+        let _ = self.0.flight.outcome.set(Some((result, is_current)));
     }
 
     /// Ends the flight. Unless it has a result, one of the followers takes over.

@@ -1,4 +1,7 @@
 //! The right to load or write one key.
+//!
+//! A guard holds the key's lock, and has written a *claim* into the key's record. Its value is cached
+//! only if the claim is still there, so a load that raced with an invalidation is discarded.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -8,11 +11,25 @@ use super::flight::Leader;
 use super::slot::Slot;
 use crate::{Error, ErrorKind, Lease, LostReason, ReleaseStatus, Result};
 
+/// Why a guard was granted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {
+    /// The key has no value, and the caller waits for one.
     Load,
+    /// The key's value is stale, and callers use it meanwhile.
     Refresh,
+    /// The caller changes the data that the key caches.
     Write,
+}
+
+/// What became of a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stored {
+    Cached,
+    /// The key was invalidated, written or taken over since the claim, so the value may be outdated.
+    ClaimLost,
+    /// The store is unavailable, and the cache goes on without it.
+    Skipped,
 }
 
 /// The right to produce the value of one key of a [`Cache`](crate::recipes::Cache).
@@ -25,11 +42,12 @@ pub struct CacheGuard {
     slot: Slot,
     claim: String,
     purpose: Purpose,
-    /// Whether a writer may have changed the source without caching the value. If it also lost its
-    /// lease, a loader may have cached the previous value, so the key must be invalidated.
-    dirty: AtomicBool,
-    /// Present if the client's other callers may wait for this load.
+    /// Set from a writer's claim until its value is cached. If the writer loses its lease meanwhile, a
+    /// loader may cache the previous value, so the key must be invalidated when the guard ends.
+    has_uncached_write: AtomicBool,
+    /// Present if the client's other callers, the followers, may wait for this load.
     leader: Option<Leader>,
+    /// The error that the followers get when the guard is released.
     failure: OnceLock<Error>,
 }
 
@@ -42,7 +60,7 @@ impl CacheGuard {
             slot,
             claim,
             purpose,
-            dirty: AtomicBool::new(false),
+            has_uncached_write: AtomicBool::new(false),
             leader: None,
             failure: OnceLock::new(),
         }
@@ -68,7 +86,7 @@ impl CacheGuard {
     pub(super) async fn claim_for_write(slot: Slot, lease: Lease) -> Result<Self> {
         let guard = Self::new(slot, lease, Purpose::Write);
         guard.slot.claim(&guard.claim, &guard.lease, true).await?;
-        guard.dirty.store(true, Ordering::SeqCst);
+        guard.has_uncached_write.store(true, Ordering::SeqCst);
         Ok(guard)
     }
 
@@ -109,29 +127,58 @@ impl CacheGuard {
         if self.is_forked() {
             return Err(Error::lost(self.lease.name(), LostReason::Forked));
         }
-        if self.purpose == Purpose::Write && value.is_none() {
-            // The release invalidates the key.
-            return Ok(false);
-        }
-        let leader = self.leader.as_ref().filter(|leader| leader.close());
-        // `None` if the cache goes on without its store.
-        let stored = match self.lease.state().is_degraded() {
-            true => Ok(None),
-            false => match self.slot.store(&self.claim, value).await {
-                Err(error) if self.purpose != Purpose::Write => {
-                    self.slot.tolerate(error).map(|()| None)
-                }
-                result => result.map(Some),
-            },
+        let stored = match self.purpose {
+            Purpose::Load | Purpose::Refresh => self.store_loaded(value).await?,
+            // The release invalidates the key instead.
+            Purpose::Write if value.is_none() => return Ok(false),
+            Purpose::Write => self.store_written(value).await?,
+        };
+        Ok(stored == Stored::Cached)
+    }
+
+    /// Caches a loader's value, and passes it to the followers.
+    async fn store_loaded(&self, value: Option<&[u8]>) -> Result<Stored> {
+        let leader = self.stop_admitting_followers();
+        let stored = match self.replace_claim(value).await {
+            Err(error) => self.slot.tolerate(error).map(|()| Stored::Skipped),
+            stored => stored,
         };
         if let Some(leader) = leader {
-            let result = stored.clone().map(|_| value.map(<[u8]>::to_vec));
-            // An error is no outdated value, so every follower gets it.
-            leader.finish(result, matches!(stored, Ok(Some(true)) | Err(_)));
+            match &stored {
+                Ok(stored) => {
+                    let is_current = *stored == Stored::Cached;
+                    leader.finish(Ok(value.map(<[u8]>::to_vec)), is_current);
+                }
+                // The store's error cannot be outdated, so every follower gets it.
+                Err(error) => leader.finish(Err(error.clone()), true),
+            }
         }
-        let stored = stored?.unwrap_or(false);
-        self.dirty.fetch_and(!stored, Ordering::SeqCst);
+        stored
+    }
+
+    /// Caches a writer's value. An outage is an error, because the key may still have the old value.
+    async fn store_written(&self, value: Option<&[u8]>) -> Result<Stored> {
+        let stored = self.replace_claim(value).await?;
+        if stored == Stored::Cached {
+            self.has_uncached_write.store(false, Ordering::SeqCst);
+        }
         Ok(stored)
+    }
+
+    async fn replace_claim(&self, value: Option<&[u8]>) -> Result<Stored> {
+        if self.lease.state().is_degraded() {
+            return Ok(Stored::Skipped);
+        }
+        let had_claim = self.slot.store(&self.claim, value).await?;
+        Ok(if had_claim { Stored::Cached } else { Stored::ClaimLost })
+    }
+
+    /// Returns the leader if it has followers. No more can join, so a check of the claim that is made
+    /// after this call is recent enough for all of them.
+    fn stop_admitting_followers(&self) -> Option<&Leader> {
+        let leader = self.leader.as_ref()?;
+        leader.close();
+        leader.has_followers().then_some(leader)
     }
 
     /// Reports that no value could be produced. Do not call it if the caller was only cancelled.
@@ -159,27 +206,38 @@ impl CacheGuard {
     /// Releases the key's lock. If a writer has not stored a value, the key is invalidated first.
     /// This method is idempotent.
     pub async fn release(&self) -> ReleaseStatus {
-        if let Some(leader) = self.leader.as_ref().filter(|_| !self.is_forked()) {
-            if let Some(error) = self.failure.get().filter(|_| leader.close()) {
-                let is_degraded = self.lease.state().is_degraded();
-                let is_intact =
-                    !is_degraded && self.slot.has_claim(&self.claim).await.unwrap_or(false);
-                leader.finish(Err(error.clone()), is_intact);
-            }
+        if !self.is_forked() {
+            self.pass_on_failure().await;
+        }
+        if let Some(leader) = &self.leader {
             leader.leave();
         }
         if self.needs_invalidation() {
-            // Try only briefly. Dropping the guard tries again in the background.
-            let kv = self.slot.kv.until(self.slot.kv.runtime.env.now());
-            let slot = Slot { kv, ..self.slot.clone() };
-            let failed = slot.invalidate().await.is_err();
-            self.dirty.store(failed, Ordering::SeqCst);
+            self.try_to_invalidate().await;
         }
         self.lease.release().await
     }
 
+    /// Gives the followers the error of a load that has [failed](Self::fail).
+    async fn pass_on_failure(&self) {
+        let Some(error) = self.failure.get() else { return };
+        let Some(leader) = self.stop_admitting_followers() else { return };
+        let is_current = !self.lease.state().is_degraded()
+            && self.slot.has_claim(&self.claim).await.unwrap_or(false);
+        leader.finish(Err(error.clone()), is_current);
+    }
+
+    /// Tries only briefly. Dropping the guard tries again in the background.
+    async fn try_to_invalidate(&self) {
+        let kv = self.slot.kv.until(self.slot.kv.runtime.env.now());
+        let slot = Slot { kv, ..self.slot.clone() };
+        if slot.invalidate().await.is_ok() {
+            self.has_uncached_write.store(false, Ordering::SeqCst);
+        }
+    }
+
     fn needs_invalidation(&self) -> bool {
-        self.dirty.load(Ordering::SeqCst) && !self.is_forked()
+        self.has_uncached_write.load(Ordering::SeqCst) && !self.is_forked()
     }
 
     fn is_forked(&self) -> bool {
