@@ -26,13 +26,15 @@ pub const STALE: &str = "LEASEHOLD_STALE";
 /// EVAL <script> 2 {stock}:fence {stock}:left 1795487746175228 DECRBY {stock}:left 3
 /// ```
 pub const SCRIPT: &str = "\
-local fence, seen = tonumber(ARGV[1]), tonumber(redis.call('GET', KEYS[1]) or 0)
+local fence_key, fence_text = KEYS[1], ARGV[1]
+local fence = tonumber(fence_text)
+local seen = tonumber(redis.call('GET', fence_key) or 0)
 if not (fence and fence >= 1 and fence <= 9007199254740991) or #ARGV < 2 then
   return redis.error_reply('ERR expected a fencing token from 1 to 9007199254740991 and a command')
 end
 if seen > fence then
   return redis.error_reply(string.format('LEASEHOLD_STALE fencing token %.0f is lower than %.0f', fence, seen))
 end
-redis.call('SET', KEYS[1], ARGV[1])
+redis.call('SET', fence_key, fence_text)
 return redis.call(unpack(ARGV, 2))
 ";

@@ -1,4 +1,4 @@
--- Acquires locks, or queues the requests. It mirrors store/queue/rules/transitions.rs.
+-- Acquires locks, or queues the requests. It mirrors queue/rules/transitions.rs.
 --
 -- ARGV: the batch mode, then each request as `read_request` lists it. Returns for each request one of
 --   {'granted', token}                      {'cancelled'}

@@ -1,9 +1,12 @@
--- Keeps one client's waiters alive. It mirrors store/queue/rules/heartbeat.rs.
+-- Keeps one client's waiters alive. It mirrors queue/rules/heartbeat.rs.
 -- ARGV: for each waiter its attempt id, waiter ttl, hand-off ttl and backlog.
 -- Returns {attempts that have left the queue, is head, ms left, foreign}, as in acquire.lua.
 local lock, attempts, longest_ttl = load_lock(), {}, nil
 while args_read < #ARGV do
-  local attempt, ttl, handoff_ttl, backlog = next_arg(), next_number(), next_arg(), next_arg()
+  local attempt = next_arg()
+  local ttl = next_number()
+  local handoff_ttl = next_arg()
+  local backlog = next_arg()
   table.insert(attempts, attempt)
   local entry = call('HGET', lock.state, attempt .. ':entry')
   if entry and call('ZSCORE', lock.queue, entry) then

@@ -5,7 +5,9 @@
 --   last token  of the hash slot. Versions are tokens, so they keep increasing after an entry is gone.
 --
 -- Scripts return {flag, version, ms left or -1, value}, with version 0 for a missing entry.
-local entry_key, watchers_key, last_token_key = next_key(), next_key(), next_key()
+local entry_key = next_key()
+local watchers_key = next_key()
+local last_token_key = next_key()
 local fields = call('HMGET', entry_key, 'version', 'expires_at')
 local last_version, expires_at = tonumber(fields[1] or 0), tonumber(fields[2] or 0)
 local version = (expires_at == 0 or expires_at > now) and last_version or 0

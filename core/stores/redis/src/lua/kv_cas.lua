@@ -1,6 +1,9 @@
 -- Writes a value if the version matches. ARGV: name, expected version, ttl or '', value.
 -- The flag is 1 if it was written, and the value is then omitted.
-local name, expected_version, ttl, value = next_arg(), next_number(), tonumber(next_arg()), next_arg()
+local name = next_arg()
+local expected_version = next_number()
+local ttl = tonumber(next_arg())
+local value = next_arg()
 if version ~= expected_version then return respond(0, true) end
 
 local last_token = math.max(last_version, tonumber(call('GET', last_token_key) or 0))

@@ -1,4 +1,4 @@
--- A lock's waiters, and the policy for granting them. It mirrors store/queue/rules/grant_policy.rs,
+-- A lock's waiters, and the policy for granting them. It mirrors queue/rules/grant_policy.rs,
 -- and the model tests check that both agree.
 --
 -- The queue is a sorted set of `<sequence number>:<attempt>`, scored by descending priority. Readers
@@ -117,7 +117,7 @@ local function grant_readers(lock, caller)
   return granted, caller_waits
 end
 
--- Grants every waiter whose turn it is, except `caller`, which is granted directly. Readers and
+-- Grants every eligible waiter, except `caller`, which is granted directly. Readers and
 -- writers alternate, so that neither starves. Returns the first waiter that remains, and whether
 -- the caller belongs to a reader phase that has just begun.
 local function grant_waiters(lock, caller)

@@ -1,4 +1,4 @@
--- Takes a rate limiter's permits, by the rules of recipes/rate_limiter/state.rs. Times are
+-- Takes a rate limiter's permits, by the rules of the engine's recipes/rate_limiter/state.rs. Times are
 -- microseconds. A denied request writes nothing, and neither does a peek.
 --
 -- The key is a hash with the fields of `State`. The log's entries are the fields `first` to `last`,
@@ -7,9 +7,16 @@
 -- Returns {'allowed' or 'denied', remaining, retry after} or {'conflict', algorithm, window}.
 local MAX_WAIT = 365 * 24 * 3600 * 1000000
 
-local key, algorithm, window = next_key(), next_arg(), next_number()
-local limit, capacity, weight, id = next_number(), next_number(), next_number(), next_arg()
-local max_ids_length, slots, retention_ms = next_number(), next_number(), next_number()
+local key = next_key()
+local algorithm = next_arg()
+local window = next_number()
+local limit = next_number()
+local capacity = next_number()
+local weight = next_number()
+local id = next_arg()
+local max_ids_length = next_number()
+local slots = next_number()
+local retention_ms = next_number()
 local operation = next_arg()
 
 local state = call('HMGET', key, 'algorithm', 'window', 'at', 'used', 'ids', 'first', 'last')

@@ -1,7 +1,10 @@
 -- Extends a lease. ARGV: attempt id, mode, duration including the lock-delay, lock-delay.
 -- Returns 'renewed', or why the lease has ended: 'revoked', 'superseded' or 'expired'.
 local lock = load_lock()
-local attempt, mode, duration, lock_delay = next_arg(), next_arg(), next_number(), next_number()
+local attempt = next_arg()
+local mode = next_arg()
+local duration = next_number()
+local lock_delay = next_number()
 
 local incomplete = end_if_incomplete(lock, attempt)
 finish(lock)

@@ -2,7 +2,9 @@
 -- Returns {'changed', version} or {'unchanged', current mode or '', version}.
 local MAX_PREVIOUS_CAPACITIES = 8
 local lock = load_lock()
-local from, to, expected_version = next_number(), next_number(), next_number()
+local from = next_number()
+local to = next_number()
+local expected_version = next_number()
 
 find_holder(lock)
 grant_waiters(lock)

@@ -1,8 +1,12 @@
--- Moves a lease to another attempt, and sets its expiry. It mirrors store/queue/rules/transfer.rs.
+-- Moves a lease to another attempt, and sets its expiry. It mirrors queue/rules/transfer.rs.
 -- ARGV: old attempt id, new attempt id, duration including the lock-delay, lock-delay, client or ''.
 -- Returns the fencing token, or 0 if neither attempt holds the lock.
 local lock = load_lock()
-local from, to, duration, lock_delay, client = next_arg(), next_arg(), next_number(), next_number(), next_arg()
+local from = next_arg()
+local to = next_arg()
+local duration = next_number()
+local lock_delay = next_number()
+local client = next_arg()
 
 end_if_incomplete(lock, from)
 find_holder(lock)

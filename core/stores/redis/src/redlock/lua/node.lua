@@ -1,4 +1,4 @@
--- One lock on one node. It follows redis/lua/common.lua in every script.
+-- One lock on one node. It follows lua/common.lua in every script.
 --
 --   lock key    the id of the attempt that has this node's vote, or another library's value
 --   state       hash: that attempt's `attempt`, `round`, `token`, `floor`, `lock_delay` and `client`. The
@@ -7,7 +7,10 @@
 --   last token  the highest fencing token of the hash slot
 --
 -- The first arguments are the quarantine in milliseconds, and the attempt id.
-local lock_key, state_key, tombstones_key, last_token_key = next_key(), next_key(), next_key(), next_key()
+local lock_key = next_key()
+local state_key = next_key()
+local tombstones_key = next_key()
+local last_token_key = next_key()
 local quarantine, attempt = next_number(), next_arg()
 
 -- The round of a lease that its holder has received. No abort applies to it.
@@ -17,7 +20,8 @@ local STATE_MARGIN = 1000
 
 -- INFO is the slowest command here. A script that only follows a vote needs neither the node's identity
 -- nor its uptime.
-local follows_vote = ARGV[1] == 'confirm' or ARGV[1] == 'abort' or ARGV[1] == 'release'
+local operation = ARGV[1]
+local follows_vote = operation == 'confirm' or operation == 'abort' or operation == 'release'
 local server = not follows_vote and call('INFO', 'server')
 
 -- A plain search is much faster than a pattern that is tried at each position.

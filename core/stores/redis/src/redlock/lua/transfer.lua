@@ -1,5 +1,8 @@
 -- Moves the lease of `from` to this attempt, and sets its expiry. An empty client keeps the old one.
-local duration, lock_delay, from, client = next_number(), next_arg(), next_arg(), next_arg()
+local duration = next_number()
+local lock_delay = next_arg()
+local from = next_arg()
+local client = next_arg()
 
 if not own and has_tombstone(attempt) then return lost() end
 put_tombstone(from, ENDED_TOMBSTONE_TTL)

@@ -1,7 +1,12 @@
 -- Grants a free lock with the client's offer as its fencing token, if that is acceptable. Otherwise it
 -- reserves the lock for one round, and proposes a token. An offer of 0 stands for none.
-local round, token_count, duration = next_number(), next_number(), next_number()
-local vote_duration, offer, lock_delay, client = next_number(), next_number(), next_arg(), next_arg()
+local round = next_number()
+local token_count = next_number()
+local duration = next_number()
+local vote_duration = next_number()
+local offer = next_number()
+local lock_delay = next_arg()
+local client = next_arg()
 
 -- How far an offer may be from this node's clock.
 local MAX_OFFER_ERROR = 1000
