@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold::fencing::sql::{Dialect, FencingTable};
+use leasehold::fencing::sql::{FencingTable, Vendor};
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior};
 
 use crate::Result;
@@ -51,7 +51,7 @@ impl Ledger {
         let connection = Connection::open(path)?;
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.pragma_update(None, "synchronous", "NORMAL")?;
-        Ok(Self { connection, tokens: FencingTable::new(Dialect::Sqlite, "fencing_tokens")? })
+        Ok(Self { connection, tokens: FencingTable::new(Vendor::Sqlite, "fencing_tokens")? })
     }
 
     /// Returns the balances of the source and the target, or [`StaleToken`].

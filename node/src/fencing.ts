@@ -34,8 +34,8 @@ export const HTTP_STALE: number = constants.httpStaleStatus;
 /** The Lua script that `redisCommand` runs. */
 export const REDIS_SCRIPT: string = constants.redisScript;
 
-/** An SQL dialect. `mariadb` is the same as `mysql`. */
-export type Dialect = "sqlite" | "postgresql" | "mysql" | "mariadb";
+/** A kind of SQL database. `mariadb` is the same as `mysql`. */
+export type Vendor = "sqlite" | "postgresql" | "mysql" | "mariadb";
 
 /** A driver's placeholder syntax: `?`, `$1`, `:1` or `:resource`. */
 export type ParamStyle = "qmark" | "dollar" | "numeric" | "named";
@@ -86,15 +86,15 @@ export class FencingTable {
    * Creates the statements for a table.
    *
    * @param name - The table's name, optionally as `schema.table`.
-   * @param dialect - The database's SQL dialect.
+   * @param vendor - The kind of database.
    * @param paramStyle - The driver's placeholders. Default: `dollar` for PostgreSQL, and otherwise
    *   `qmark`.
    * @throws `InvalidInputError` if the name is not an SQL identifier.
    */
-  constructor(name: string, dialect: Dialect, paramStyle?: ParamStyle) {
-    const style = paramStyle ?? (dialect === "postgresql" ? "dollar" : "qmark");
+  constructor(name: string, vendor: Vendor, paramStyle?: ParamStyle) {
+    const style = paramStyle ?? (vendor === "postgresql" ? "dollar" : "qmark");
     const request = protocol.fencingTableSql({
-      dialect: requireString("dialect", dialect),
+      vendor: requireString("vendor", vendor),
       name: requireString("the table name", name),
       param_style: requireString("paramStyle", style),
     });
@@ -194,9 +194,9 @@ export class FencingColumn {
   /** The condition for `WHERE`. */
   readonly whereSql: string;
 
-  constructor(name: string, dialect: Dialect, placeholder = "?") {
+  constructor(name: string, vendor: Vendor, placeholder = "?") {
     const request = protocol.fencingColumnSql({
-      dialect: requireString("dialect", dialect),
+      vendor: requireString("vendor", vendor),
       name: requireString("the column name", name),
       placeholder: requireString("placeholder", placeholder),
     });

@@ -366,12 +366,12 @@ export function lockEvents(): Topic<records.LockEvent> {
 }
 
 /** Returns the statements for a table. */
-export function fencingTableSql(fields: { dialect: string; name: string; param_style: string }): Request<records.TableSql> {
+export function fencingTableSql(fields: { vendor: string; name: string; param_style: string }): Request<records.TableSql> {
   return { kind: "Request", name: "FencingTableSql", json: JSON.stringify(fields), convert: (v, _bytes) => toTableSql(v, _bytes) };
 }
 
 /** Returns the fragments for a column. `placeholder` stands for the token. */
-export function fencingColumnSql(fields: { dialect: string; name: string; placeholder: string }): Request<records.ColumnSql> {
+export function fencingColumnSql(fields: { vendor: string; name: string; placeholder: string }): Request<records.ColumnSql> {
   return { kind: "Request", name: "FencingColumnSql", json: JSON.stringify(fields), convert: (v, _bytes) => toColumnSql(v, _bytes) };
 }
 

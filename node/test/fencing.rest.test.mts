@@ -51,7 +51,7 @@ const superseded = (token: number) => (error: unknown) =>
   error.reason === "superseded" &&
   error.message.includes(` ${token} `);
 
-for (const [name, dialect, open, placeholders] of [
+for (const [name, vendor, open, placeholders] of [
   ["postgresql", "postgresql", connectPg, ["$1", "$1"]],
   ["mariadb", "mysql", connectMysql, ["?", "?"]],
 ] as const) {
@@ -61,7 +61,7 @@ for (const [name, dialect, open, placeholders] of [
 
     test("FencingTable blocks a stale holder, then rejects it", { skip }, async () => {
       const [first, second] = await Promise.all([open(url as URL), open(url as URL)]);
-      const table = new fencing.FencingTable("fences", dialect);
+      const table = new fencing.FencingTable("fences", vendor);
       for (let round = 0; round < 2; round++) {
         await first.query(table.createSql);
       }
@@ -97,7 +97,7 @@ for (const [name, dialect, open, placeholders] of [
 
     test("FencingColumn skips an update with a stale token", { skip }, async () => {
       const connection = await open(url as URL);
-      const column = new fencing.FencingColumn("fence", dialect, placeholders[0]);
+      const column = new fencing.FencingColumn("fence", vendor, placeholders[0]);
       await connection.query(`CREATE TABLE account (balance INT, ${column.definitionSql})`);
       await connection.query("INSERT INTO account (balance) VALUES (100)");
       const changed = [];
@@ -105,7 +105,7 @@ for (const [name, dialect, open, placeholders] of [
         const sql = `UPDATE account SET balance = 70, ${column.setSql} WHERE ${column.whereSql}`;
         const response = await connection.query(
           sql,
-          dialect === "mysql" ? [value, value] : [value],
+          vendor === "mysql" ? [value, value] : [value],
         );
         changed.push(
           Array.isArray(response) ? response[0].affectedRows : Object(response).rowCount,

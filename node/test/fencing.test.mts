@@ -52,7 +52,7 @@ test("validateSync accepts the result formats of common drivers", () => {
   }
 });
 
-test("the SQL follows the dialect and the parameter style", () => {
+test("the SQL follows the vendor and the parameter style", () => {
   for (const [style, resource, token] of [
     ["qmark", "?", "?"],
     ["dollar", "$1", "$2"],

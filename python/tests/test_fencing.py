@@ -129,9 +129,9 @@ def connection_factory(database: Database) -> Callable[[], Any]:
 def test_fencing_on_database_server(database: Database) -> None:
     """Covers a stale holder, two concurrent writers, and a fencing column."""
     connect = connection_factory(database)
-    dialect: Literal["postgresql", "mariadb"]
-    dialect = "postgresql" if database.name == "postgresql" else "mariadb"
-    table = fencing.FencingTable(f"fences_{database.next_id()}", dialect)
+    vendor: Literal["postgresql", "mariadb"]
+    vendor = "postgresql" if database.name == "postgresql" else "mariadb"
+    table = fencing.FencingTable(f"fences_{database.next_id()}", vendor)
     log = f"log_{database.next_id()}"
     with closing(connect()) as setup:
         setup.cursor().execute(f"CREATE TABLE {log} (fence BIGINT)")
@@ -168,7 +168,7 @@ def test_fencing_on_database_server(database: Database) -> None:
         table.remove(cursor, "the log")
         second.commit()
         append(first, 1)
-        column = fencing.FencingColumn("fence", dialect, "%s")
+        column = fencing.FencingColumn("fence", vendor, "%s")
         account = f"account_{database.next_id()}"
         cursor.execute(f"CREATE TABLE {account} (balance INT, {column.definition_sql})")
         cursor.execute(f"INSERT INTO {account} (balance) VALUES (0)")
@@ -232,9 +232,9 @@ def test_row_count_of_earlier_statement_is_not_trusted(defer: Callable[[], objec
 
 @pytest.mark.rest
 def test_cursor_can_be_reused_after_changing_a_row(database: Database) -> None:
-    dialect: Literal["postgresql", "mariadb"]
-    dialect = "postgresql" if database.name == "postgresql" else "mariadb"
-    table = fencing.FencingTable(f"fences_{database.next_id()}", dialect)
+    vendor: Literal["postgresql", "mariadb"]
+    vendor = "postgresql" if database.name == "postgresql" else "mariadb"
+    table = fencing.FencingTable(f"fences_{database.next_id()}", vendor)
     with closing(connection_factory(database)()) as connection:
         cursor = connection.cursor()
         table.create(cursor)
@@ -259,11 +259,11 @@ def test_autocommit_connection_is_rejected(tmp_path: Path) -> None:
 
 @pytest.mark.rest
 def test_autocommit_is_rejected_if_the_driver_does_not_report_it(database: Database) -> None:
-    dialect: Literal["postgresql", "mariadb"]
-    dialect = "postgresql" if database.name == "postgresql" else "mariadb"
-    table = fencing.FencingTable(f"fences_{database.next_id()}", dialect)
+    vendor: Literal["postgresql", "mariadb"]
+    vendor = "postgresql" if database.name == "postgresql" else "mariadb"
+    table = fencing.FencingTable(f"fences_{database.next_id()}", vendor)
     with closing(connection_factory(database)()) as connection:
-        if dialect == "postgresql":
+        if vendor == "postgresql":
             connection.autocommit = True
         else:
             connection.autocommit(True)

@@ -11,7 +11,7 @@ use leasehold::{Error, Lease, LostReason, MultiLease, ReleaseStatus, Result};
 use crate::{CompletionQueue, Handle, Operation, Output};
 
 /// The result of an acquisition: a lease, multiple leases, or a recipe's guard.
-pub(crate) trait Grant: Any + Send + Sync {
+pub(crate) trait Acquired: Any + Send + Sync {
     fn selection(&self) -> Selection<'_>;
 
     fn release(&self) -> BoxFuture<'_, ReleaseStatus> {
@@ -53,13 +53,13 @@ macro_rules! select {
 }
 pub(crate) use select;
 
-impl Grant for Lease {
+impl Acquired for Lease {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self)
     }
 }
 
-impl Grant for MultiLease {
+impl Acquired for MultiLease {
     fn selection(&self) -> Selection<'_> {
         Selection::All(self)
     }
@@ -68,7 +68,7 @@ impl Grant for MultiLease {
 /// One lease of a multi-lock.
 struct Part(LeaseHandle, usize);
 
-impl Grant for Part {
+impl Acquired for Part {
     fn selection(&self) -> Selection<'_> {
         Selection::One(&self.0.leases()[self.1])
     }
@@ -89,7 +89,7 @@ struct Shared {
 /// A plain lease is the common case, and needs no box.
 enum Held {
     Lease(Lease),
-    Other(Box<dyn Grant>),
+    Other(Box<dyn Acquired>),
 }
 
 impl Drop for Shared {
@@ -98,9 +98,9 @@ impl Drop for Shared {
     fn drop(&mut self) {
         let Some(held) = self.held.take().filter(|_| *self.keep_alive.get_mut()) else { return };
         let is_unreleased = |lease: &Lease| lease.is_held() || lease.lost_reason().is_some();
-        if held.grant().selection().leases().iter().any(is_unreleased) {
+        if held.acquired().selection().leases().iter().any(is_unreleased) {
             let held = Arc::new(held);
-            for lease in held.grant().selection().leases() {
+            for lease in held.acquired().selection().leases() {
                 let held = Arc::clone(&held);
                 lease.on_lost(move |_| drop(held));
             }
@@ -109,10 +109,10 @@ impl Drop for Shared {
 }
 
 impl Held {
-    fn grant(&self) -> &dyn Grant {
+    fn acquired(&self) -> &dyn Acquired {
         match self {
             Self::Lease(lease) => lease,
-            Self::Other(grant) => &**grant,
+            Self::Other(acquired) => &**acquired,
         }
     }
 }
@@ -124,8 +124,8 @@ impl From<Lease> for LeaseHandle {
 }
 
 impl LeaseHandle {
-    pub(crate) fn new(grant: impl Grant) -> Self {
-        Self::holding(Held::Other(Box::new(grant)))
+    pub(crate) fn new(acquired: impl Acquired) -> Self {
+        Self::holding(Held::Other(Box::new(acquired)))
     }
 
     fn holding(held: Held) -> Self {
@@ -204,7 +204,7 @@ impl LeaseHandle {
     /// members. The operation returns a [status](Output::into_status).
     #[must_use]
     pub fn release(&self) -> Operation {
-        self.held().grant().on_release();
+        self.held().acquired().on_release();
         self.start_release()
     }
 
@@ -220,7 +220,7 @@ impl LeaseHandle {
         Operation::spawn(false, async move {
             let status = match handle.held() {
                 Held::Lease(lease) => lease.release().await,
-                Held::Other(grant) => grant.release().await,
+                Held::Other(acquired) => acquired.release().await,
             };
             Ok(Output::Released(status.into()))
         })
@@ -237,7 +237,7 @@ impl LeaseHandle {
     }
 
     pub(crate) fn selection(&self) -> Selection<'_> {
-        self.held().grant().selection()
+        self.held().acquired().selection()
     }
 
     pub(crate) fn leases(&self) -> &[Lease] {
@@ -254,8 +254,10 @@ impl LeaseHandle {
     }
 
     /// Returns the grant if it is a `T`. `expected` describes that type in the error.
-    pub(crate) fn downcast<T: Grant>(&self, expected: &str) -> Result<&T> {
-        let grant: &dyn Any = self.held().grant();
-        grant.downcast_ref().ok_or_else(|| Error::invalid_input(format!("this is not {expected}")))
+    pub(crate) fn downcast<T: Acquired>(&self, expected: &str) -> Result<&T> {
+        let acquired: &dyn Any = self.held().acquired();
+        acquired
+            .downcast_ref()
+            .ok_or_else(|| Error::invalid_input(format!("this is not {expected}")))
     }
 }

@@ -22,7 +22,7 @@ pub const WAITER_TTL: Duration = Duration::from_millis(2500);
 /// How long a waiter has to confirm a hand-off.
 pub const HANDOFF_TTL: Duration = Duration::from_millis(1500);
 /// The longest ttl that a hand-off grants in one step. A waiter that is paused or partitioned just
-/// before its turn then blocks the lock for that long.
+/// before the hand-off then blocks the lock for that long.
 pub(crate) const MAX_DIRECT_HANDOFF_TTL: Duration = Duration::from_secs(30);
 /// How many waiters a client puts into one lock's queue. Further callers wait in the client.
 pub const MAX_QUEUED: usize = 32;

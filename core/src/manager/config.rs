@@ -83,7 +83,7 @@ pub struct Config {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct StoreConfig {
-    /// The store's URL, in the format of [`leasehold::connect`](crate::Client::connect). In TOML and JSON,
+    /// The store's URL, in the format of [`leasehold::connect`](crate::connect). In TOML and JSON,
     /// `${NAME}` stands for an environment variable, which must be set.
     #[serde(deserialize_with = "super::variables::deserialize_url")]
     pub url: String,

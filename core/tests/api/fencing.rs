@@ -6,7 +6,7 @@ use std::sync::Barrier;
 use std::time::Duration;
 
 use crate::common::millis;
-use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable, ParamStyle};
+use leasehold::fencing::sql::{FencingColumn, FencingTable, ParamStyle, Vendor};
 use leasehold::fencing::{Fenced, FencingValidator, http};
 use leasehold::{ErrorKind, LostReason, Name, block_on};
 use leasehold_testkit::{property, tempdir};
@@ -44,7 +44,7 @@ fn fencing_table_rejects_stale_tokens_under_concurrency() {
     let dir = tempdir("fencing").expect("temp dir is created");
     let (path, table) = (
         dir.path().join("data.db"),
-        FencingTable::new(Dialect::Sqlite, "fences").expect("valid name"),
+        FencingTable::new(Vendor::Sqlite, "fences").expect("valid name"),
     );
     let database = open(&path);
     database
@@ -84,7 +84,7 @@ fn paused_holder_is_fenced() {
     let url = format!("sqlite://{}", dir.path().join("locks.db").display());
     let (first, second) =
         [0, 1].map(|_| leasehold::connect(&url).expect("client is created")).into();
-    let table = FencingTable::new(Dialect::Sqlite, "fences").expect("valid name");
+    let table = FencingTable::new(Vendor::Sqlite, "fences").expect("valid name");
     let mut data = open(&dir.path().join("data.db"));
     data.execute_batch("CREATE TABLE log (at INTEGER PRIMARY KEY, token)")
         .expect("table is created");
@@ -153,10 +153,10 @@ fn out_of_range_token_is_rejected_and_not_recorded() {
 #[test]
 fn unsafe_sql_identifiers_are_rejected() {
     for invalid in ["", "1st", "a b", "a;DROP TABLE b", "a\"b", "é", &"a".repeat(64)] {
-        for &dialect in Dialect::ALL {
+        for &vendor in Vendor::ALL {
             let errors = [
-                FencingTable::new(dialect, invalid).err(),
-                FencingColumn::new(dialect, invalid, "?").err(),
+                FencingTable::new(vendor, invalid).err(),
+                FencingColumn::new(vendor, invalid, "?").err(),
             ];
             for error in errors {
                 let error = error.unwrap_or_else(|| panic!("{invalid:?} was accepted"));
@@ -166,26 +166,26 @@ fn unsafe_sql_identifiers_are_rejected() {
         }
     }
     for invalid in ["a.", ".b", "a.b.c", "a b.c"] {
-        FencingTable::new(Dialect::Postgres, invalid).expect_err(invalid);
+        FencingTable::new(Vendor::Postgres, invalid).expect_err(invalid);
     }
-    FencingColumn::new(Dialect::Postgres, "a.b", "?").expect_err("a column has no schema");
+    FencingColumn::new(Vendor::Postgres, "a.b", "?").expect_err("a column has no schema");
     // MySQL needs a second column, and the suffix makes its name too long.
     let long = "a".repeat(60);
-    FencingColumn::new(Dialect::Sqlite, &long, "?").expect("valid name");
-    FencingColumn::new(Dialect::Mysql, &long, "?").expect_err("too long with the suffix");
+    FencingColumn::new(Vendor::Sqlite, &long, "?").expect("valid name");
+    FencingColumn::new(Vendor::Mysql, &long, "?").expect_err("too long with the suffix");
 }
 
 #[test]
-fn dialect_and_param_style_parse_from_names() {
-    for &dialect in Dialect::ALL {
-        assert_eq!(dialect.to_string().parse::<Dialect>().expect("name round-trips"), dialect);
+fn vendor_and_param_style_parse_from_names() {
+    for &vendor in Vendor::ALL {
+        assert_eq!(vendor.to_string().parse::<Vendor>().expect("name round-trips"), vendor);
     }
-    assert_eq!("mariadb".parse::<Dialect>().expect("alias of mysql"), Dialect::Mysql);
+    assert_eq!("mariadb".parse::<Vendor>().expect("alias of mysql"), Vendor::Mysql);
     for &style in ParamStyle::ALL {
         assert_eq!(style.name().parse::<ParamStyle>().expect("name round-trips"), style);
     }
     for invalid in ["", "SQLite", "postgres ", "oracle"] {
-        let error = invalid.parse::<Dialect>().expect_err(invalid);
+        let error = invalid.parse::<Vendor>().expect_err(invalid);
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
         assert!(error.message().contains("one of sqlite, postgresql, mysql"), "{error}");
         invalid.parse::<ParamStyle>().expect_err(invalid);

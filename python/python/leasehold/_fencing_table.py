@@ -14,7 +14,7 @@ from leasehold.errors import InvalidInput, LockLost
 from leasehold.records import LostReason, TableSql
 
 if TYPE_CHECKING:
-    _Dialect: TypeAlias = Literal["sqlite", "postgresql", "mysql", "mariadb"]
+    _Vendor: TypeAlias = Literal["sqlite", "postgresql", "mysql", "mariadb"]
 
 _MAX_TOKEN = (1 << 53) - 1
 #: Outside a transaction, PostgreSQL rejects the first statement, and MySQL the second.
@@ -30,12 +30,12 @@ class FencingTable:
 
     Args:
         name: The table's name, optionally as ``schema.table``.
-        dialect: The database's SQL dialect.
+        vendor: The kind of database.
         paramstyle: A DB-API driver's PEP 249 style, or ``dollar`` for ``$1``. The default is
             ``qmark`` for SQLite and ``format`` otherwise. SQLAlchemy and asyncpg need none.
 
     Raises:
-        InvalidInput: The name is not an SQL identifier, or the dialect or the style is unknown.
+        InvalidInput: The name is not an SQL identifier, or the vendor or the style is unknown.
 
     Examples:
         >>> tokens = fencing.FencingTable("fencing_tokens", "sqlite")
@@ -45,7 +45,7 @@ class FencingTable:
         ...     cursor = database.execute("UPDATE account SET balance = balance - 30 WHERE id = 42")
     """
 
-    __slots__ = ("_dialect", "_name", "_style", "create_sql", "remove_sql", "validate_sql")
+    __slots__ = ("_vendor", "_name", "_style", "create_sql", "remove_sql", "validate_sql")
 
     #: Creates the table if it does not exist.
     create_sql: str
@@ -55,13 +55,13 @@ class FencingTable:
     #: Deletes a resource's row.
     remove_sql: str
 
-    def __init__(self, name: str, dialect: _Dialect, paramstyle: str | None = None) -> None:
+    def __init__(self, name: str, vendor: _Vendor, paramstyle: str | None = None) -> None:
         if paramstyle is None:
-            paramstyle = "qmark" if dialect == "sqlite" else "format"
-        self._dialect = require_str("dialect", dialect)
+            paramstyle = "qmark" if vendor == "sqlite" else "format"
+        self._vendor = require_str("vendor", vendor)
         self._name = require_str("the table's name", name)
         self._style = require_str("paramstyle", paramstyle)
-        sql = _table_sql(dialect, name, paramstyle)
+        sql = _table_sql(vendor, name, paramstyle)
         self.create_sql = sql.create
         self.validate_sql = sql.validate
         self.remove_sql = sql.remove
@@ -151,14 +151,14 @@ class FencingTable:
         }
 
         def sql(index: int, style: str) -> str:
-            return _table_sql(self._dialect, self._name, style).validate[index]
+            return _table_sql(self._vendor, self._name, style).validate[index]
 
         indexes = range(len(self.validate_sql))
         return [Statement(functools.partial(sql, index), self._style, values) for index in indexes]
 
     def _removal(self, resource: str) -> Statement:
         def sql(style: str) -> str:
-            return _table_sql(self._dialect, self._name, style).remove
+            return _table_sql(self._vendor, self._name, style).remove
 
         return Statement(sql, self._style, {"resource": require_str("resource", resource)})
 
@@ -177,7 +177,7 @@ class FencingTable:
         if getattr(database, "rowcount", None) != 1:
             return
         # A statement without rows to fetch, after which `rowcount` is not 1.
-        sql = "DO 0" if self._dialect in ("mysql", "mariadb") else "SELECT 1 LIMIT 0"
+        sql = "DO 0" if self._vendor in ("mysql", "mariadb") else "SELECT 1 LIMIT 0"
         if _sql_drivers.execute(database, self._literal(sql)) == 1:
             raise _sql_drivers.unknown_result("still reports the row count of an earlier statement")
 
@@ -191,9 +191,9 @@ def require_token(token: int) -> int:
     return token
 
 
-def _generate_sql(dialect: str, name: str, style: str) -> TableSql:
+def _generate_sql(vendor: str, name: str, style: str) -> TableSql:
     return call_local(
-        ROOT, _protocol.fencing_table_sql(dialect=dialect, name=name, param_style=style)
+        ROOT, _protocol.fencing_table_sql(vendor=vendor, name=name, param_style=style)
     )
 
 

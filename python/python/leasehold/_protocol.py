@@ -388,14 +388,14 @@ def lock_events() -> Topic[records.LockEvent]:
     return Topic("LockEvents", {}, lambda v, b: _lock_event(v, b))
 
 
-def fencing_table_sql(*, dialect: str, name: str, param_style: str) -> Request[records.TableSql]:
+def fencing_table_sql(*, vendor: str, name: str, param_style: str) -> Request[records.TableSql]:
     """Returns the statements for a table."""
-    return Request("FencingTableSql", {"dialect": dialect, "name": name, "param_style": param_style}, lambda v, b: _table_sql(v, b))
+    return Request("FencingTableSql", {"vendor": vendor, "name": name, "param_style": param_style}, lambda v, b: _table_sql(v, b))
 
 
-def fencing_column_sql(*, dialect: str, name: str, placeholder: str) -> Request[records.ColumnSql]:
+def fencing_column_sql(*, vendor: str, name: str, placeholder: str) -> Request[records.ColumnSql]:
     """Returns the fragments for a column. `placeholder` stands for the token."""
-    return Request("FencingColumnSql", {"dialect": dialect, "name": name, "placeholder": placeholder}, lambda v, b: _column_sql(v, b))
+    return Request("FencingColumnSql", {"vendor": vendor, "name": name, "placeholder": placeholder}, lambda v, b: _column_sql(v, b))
 
 
 def format_header(*, lock: str, fencing_token: int) -> Request[str]:

@@ -22,7 +22,7 @@ from leasehold.lease import _NamedLease
 from leasehold.records import EtcdCondition, FencingHeader
 
 if TYPE_CHECKING:
-    from leasehold._fencing_table import _Dialect
+    from leasehold._fencing_table import _Vendor
 
 __all__ = [
     "HTTP_HEADER",
@@ -58,11 +58,11 @@ class FencingColumn:
 
     Args:
         name: The column's name.
-        dialect: The database's SQL dialect.
+        vendor: The kind of database.
         placeholder: Stands for the token, which appears once in each of the two fragments.
 
     Raises:
-        InvalidInput: The name is not an SQL identifier, or the dialect is unknown.
+        InvalidInput: The name is not an SQL identifier, or the vendor is unknown.
 
     Examples:
         >>> token = fencing.FencingColumn("fencing_token", "postgresql", "%s")
@@ -77,9 +77,9 @@ class FencingColumn:
     #: The condition for the ``WHERE`` clause.
     where_sql: str
 
-    def __init__(self, name: str, dialect: _Dialect, placeholder: str = "?") -> None:
+    def __init__(self, name: str, vendor: _Vendor, placeholder: str = "?") -> None:
         request = _protocol.fencing_column_sql(
-            dialect=require_str("dialect", dialect),
+            vendor=require_str("vendor", vendor),
             name=require_str("the column's name", name),
             placeholder=require_str("placeholder", placeholder),
         )

@@ -11,7 +11,7 @@ use leasehold::{ErrorKind, Lease, Result};
 use macro_rules_attribute::apply;
 
 use super::lock::LockSpec;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
 use crate::values::{DurationText, Seconds, optional};
 use crate::{Handle, LeaseHandle};
@@ -128,7 +128,7 @@ struct TimedLease {
     recorded: AtomicBool,
 }
 
-impl Grant for TimedLease {
+impl Acquired for TimedLease {
     fn selection(&self) -> Selection<'_> {
         Selection::One(&self.lease)
     }

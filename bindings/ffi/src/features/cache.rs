@@ -27,7 +27,7 @@ use leasehold::{Client, Error, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use super::outcome::Thrown;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
 use crate::payload::Bytes;
 use crate::values::{DurationText, optional};
@@ -46,7 +46,7 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.acquisition::<CacheBeginWrite>();
 }
 
-impl Grant for CacheGuard {
+impl Acquired for CacheGuard {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self.lease())
     }

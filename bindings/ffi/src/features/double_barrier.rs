@@ -6,7 +6,7 @@ use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use super::lock::LockSpec;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, Request, Visitor, input};
 use crate::values::{DurationText, optional};
 use crate::{Handle, LeaseHandle};
@@ -16,7 +16,7 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.request::<LeaveBarrier>();
 }
 
-impl Grant for BarrierGuard {
+impl Acquired for BarrierGuard {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self.lease())
     }

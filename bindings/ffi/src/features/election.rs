@@ -7,7 +7,7 @@ use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
 use super::lock::LockSpec;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, EventSource, Request, Topic, Visitor, input, record};
 use crate::payload::Bytes;
 use crate::{Handle, LeaseHandle};
@@ -37,7 +37,7 @@ impl From<leasehold::recipes::Leader> for Leader {
     }
 }
 
-impl Grant for Leadership {
+impl Acquired for Leadership {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self.lease())
     }

@@ -33,7 +33,7 @@ struct TableSql {
 /// Returns the statements for a table.
 #[apply(input)]
 struct FencingTableSql {
-    dialect: String,
+    vendor: String,
     name: String,
     param_style: String,
 }
@@ -42,7 +42,7 @@ impl Request for FencingTableSql {
     type Response = TableSql;
 
     async fn run(self, _: Handle) -> Result<TableSql> {
-        let table = sql::FencingTable::new(self.dialect.parse()?, &self.name)?;
+        let table = sql::FencingTable::new(self.vendor.parse()?, &self.name)?;
         let table = table.style(self.param_style.parse()?);
         Ok(TableSql { create: table.create(), validate: table.validate(), remove: table.remove() })
     }
@@ -60,7 +60,7 @@ struct ColumnSql {
 /// Returns the fragments for a column. `placeholder` stands for the token.
 #[apply(input)]
 struct FencingColumnSql {
-    dialect: String,
+    vendor: String,
     name: String,
     placeholder: String,
 }
@@ -70,7 +70,7 @@ impl Request for FencingColumnSql {
 
     async fn run(self, _: Handle) -> Result<ColumnSql> {
         let sql::FencingColumn { definition_sql, set_sql, where_sql, .. } =
-            sql::FencingColumn::new(self.dialect.parse()?, &self.name, &self.placeholder)?;
+            sql::FencingColumn::new(self.vendor.parse()?, &self.name, &self.placeholder)?;
         Ok(ColumnSql { definition_sql, set_sql, where_sql })
     }
 }

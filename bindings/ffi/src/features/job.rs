@@ -9,7 +9,7 @@ use leasehold::{Client, Error, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
 use crate::values::unknown_variant;
 use crate::values::{DurationText, Timestamp, optional};
@@ -75,7 +75,7 @@ impl Spec for OpenJob {
     }
 }
 
-impl Grant for Tick {
+impl Acquired for Tick {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self.lease())
     }

@@ -5,7 +5,7 @@ use macro_rules_attribute::apply;
 
 use super::lock::LockSpec;
 use crate::error::Failure;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, Request, Visitor, input, record};
 use crate::values::DurationText;
 use crate::{Handle, LeaseHandle};
@@ -61,7 +61,7 @@ struct EachResult {
 
 struct Each(MultiLease, Vec<EachResult>);
 
-impl Grant for Each {
+impl Acquired for Each {
     fn selection(&self) -> Selection<'_> {
         Selection::All(&self.0)
     }

@@ -6,7 +6,7 @@ use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, EventSource, Request, Topic, Visitor, input, record};
 use crate::values::{DurationText, optional};
 use crate::{Handle, LeaseHandle};
@@ -63,7 +63,7 @@ impl From<leasehold::recipes::ServiceInstance> for ServiceInstance {
     }
 }
 
-impl Grant for Registration {
+impl Acquired for Registration {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self.lease())
     }

@@ -18,7 +18,7 @@ use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 use tokio::sync::OnceCell;
 
-use crate::lease::{Grant, Selection};
+use crate::lease::{Acquired, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
 use crate::payload::Bytes;
 use crate::values::unknown_variant;
@@ -192,7 +192,7 @@ impl Spec for OpenSaga {
     }
 }
 
-impl Grant for SagaRun {
+impl Acquired for SagaRun {
     fn selection(&self) -> Selection<'_> {
         Selection::One(self.lease())
     }
@@ -202,7 +202,7 @@ impl Grant for SagaRun {
     }
 }
 
-impl Grant for SagaTask {
+impl Acquired for SagaTask {
     fn selection(&self) -> Selection<'_> {
         Selection::All(self.leases())
     }

@@ -365,13 +365,13 @@ enum Messages {
     }
 
     /// Returns the statements for a table.
-    static func fencingTableSQL(dialect: String, name: String, paramStyle: String) -> Request<TableSQL> {
-        Request(name: "FencingTableSql", json: object(["dialect": dialect.json, "name": name.json, "param_style": paramStyle.json]))
+    static func fencingTableSQL(vendor: String, name: String, paramStyle: String) -> Request<TableSQL> {
+        Request(name: "FencingTableSql", json: object(["vendor": vendor.json, "name": name.json, "param_style": paramStyle.json]))
     }
 
     /// Returns the fragments for a column. `placeholder` stands for the token.
-    static func fencingColumnSQL(dialect: String, name: String, placeholder: String) -> Request<ColumnSQL> {
-        Request(name: "FencingColumnSql", json: object(["dialect": dialect.json, "name": name.json, "placeholder": placeholder.json]))
+    static func fencingColumnSQL(vendor: String, name: String, placeholder: String) -> Request<ColumnSQL> {
+        Request(name: "FencingColumnSql", json: object(["vendor": vendor.json, "name": name.json, "placeholder": placeholder.json]))
     }
 
     /// Returns the value of the HTTP header.

@@ -238,7 +238,7 @@ final class FeaturesTests: XCTestCase {
     }
 
     func testSQLFencing() async throws {
-        let table = try FencingTable("tokens", dialect: .mysql)
+        let table = try FencingTable("tokens", vendor: .mysql)
         var statements: [String] = []
         try await table.validate("account", fencingToken: 2) { sql, _, _ in
             statements.append(sql)
@@ -247,6 +247,6 @@ final class FeaturesTests: XCTestCase {
         XCTAssertEqual(statements, table.validateSQL)
         try expect(await failure { try await table.validate("account", fencingToken: 1) { _, _, _ in 0 } }.reason, .superseded)
         try expect(await failure { try await table.validate("account", fencingToken: 1) { _, _, _ in 2 } }.code, .invalidInput)
-        XCTAssertTrue(try FencingColumn("token", dialect: .postgresql, placeholder: "$3").whereSQL.contains("$3"))
+        XCTAssertTrue(try FencingColumn("token", vendor: .postgresql, placeholder: "$3").whereSQL.contains("$3"))
     }
 }

@@ -1,14 +1,14 @@
 //! Fencing with a column in the protected table.
 
-use super::{Dialect, bounds, identifier};
+use super::{Vendor, bounds, identifier};
 use crate::Result;
 
 /// SQL fragments for a table that stores the fencing token in each row. If an update changes no
 /// row, either the token was stale or the row does not exist.
 ///
 /// ```
-/// use leasehold::fencing::sql::{FencingColumn, Dialect};
-/// let fence = FencingColumn::new(Dialect::Postgres, "fence", "$3").unwrap();
+/// use leasehold::fencing::sql::{FencingColumn, Vendor};
+/// let fence = FencingColumn::new(Vendor::Postgres, "fence", "$3").unwrap();
 /// let update = format!(
 ///     "UPDATE account SET balance = $1, {} WHERE id = $2 AND {}", fence.set_sql, fence.where_sql
 /// );
@@ -33,11 +33,11 @@ impl FencingColumn {
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `name` is not a valid column name.
-    pub fn new(dialect: Dialect, name: &str, marker: &str) -> Result<Self> {
+    pub fn new(vendor: Vendor, name: &str, marker: &str) -> Result<Self> {
         let name = identifier("column", name)?;
         let mut definition_sql = format!("{name} BIGINT NOT NULL DEFAULT 1 {}", bounds(name, 1));
         let mut set_sql = format!("{name} = {marker}");
-        if dialect == Dialect::Mysql {
+        if vendor == Vendor::Mysql {
             let writes = format!("{name}_writes");
             identifier("column", &writes)?;
             definition_sql += &format!(", {writes} BIGINT NOT NULL DEFAULT 0");

@@ -13,16 +13,16 @@
 //! MySQL a schema change commits the open transaction.
 
 mod column;
-mod dialect;
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 mod lock_table;
 mod table;
+mod vendor;
 
 pub use column::FencingColumn;
-pub use dialect::{Dialect, ParamStyle};
 #[cfg(any(feature = "postgres", feature = "mysql"))]
 pub use lock_table::check_lease_sql;
 pub use table::FencingTable;
+pub use vendor::{ParamStyle, Vendor};
 
 use leasehold_engine::raw::queue::rules::MAX_FENCING_TOKEN;
 

@@ -2,17 +2,17 @@
 
 use leasehold_engine::raw::postgres_catalog as catalog;
 
-use super::{Dialect, ParamStyle, bounds, identifier};
+use super::{ParamStyle, Vendor, bounds, identifier};
 use crate::{Name, Result};
 
 /// SQL statements for a table that stores the highest fencing token seen for each resource.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use leasehold::fencing::sql::{Dialect, FencingTable};
+/// use leasehold::fencing::sql::{Vendor, FencingTable};
 /// use rusqlite::{Connection, params};
 ///
-/// let fences = FencingTable::new(Dialect::Sqlite, "fences")?;
+/// let fences = FencingTable::new(Vendor::Sqlite, "fences")?;
 /// let mut database = Connection::open_in_memory()?;
 /// database.execute_batch("CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER)")?;
 /// database.execute_batch(&fences.create())?;
@@ -38,9 +38,9 @@ use crate::{Name, Result};
 /// ```no_run
 /// # #[cfg(feature = "postgres")] mod example {
 /// # use leasehold_testkit::postgres;
-/// # use leasehold::fencing::sql::{Dialect, FencingTable};
+/// # use leasehold::fencing::sql::{Vendor, FencingTable};
 /// # fn pay(client: &mut postgres::Client, fence: u64) -> Result<bool, Box<dyn std::error::Error>> {
-/// let fences = FencingTable::new(Dialect::Postgres, "fences")?;
+/// let fences = FencingTable::new(Vendor::Postgres, "fences")?;
 /// let mut transaction = client.transaction()?;
 /// let mut changed = 0;
 /// for statement in fences.validate() {
@@ -56,10 +56,10 @@ use crate::{Name, Result};
 /// ```no_run
 /// # #[cfg(feature = "mysql")] mod example {
 /// # use leasehold_testkit::mysql;
-/// # use leasehold::fencing::sql::{Dialect, FencingTable};
+/// # use leasehold::fencing::sql::{Vendor, FencingTable};
 /// # use mysql::{TxOpts, prelude::Queryable};
 /// # fn pay(client: &mut mysql::Conn, fence: u64) -> Result<bool, Box<dyn std::error::Error>> {
-/// let fences = FencingTable::new(Dialect::Mysql, "fences")?;
+/// let fences = FencingTable::new(Vendor::Mysql, "fences")?;
 /// let mut transaction = client.start_transaction(TxOpts::default())?;
 /// for statement in fences.validate() {
 ///     transaction.exec_drop(&statement, ("account:42", fence))?;
@@ -69,7 +69,7 @@ use crate::{Name, Result};
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FencingTable {
-    dialect: Dialect,
+    vendor: Vendor,
     style: ParamStyle,
     /// The name as given, with its schema if it has one.
     name: String,
@@ -85,17 +85,17 @@ impl FencingTable {
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for any other name, because the name is
     /// interpolated into the statements.
-    pub fn new(dialect: Dialect, name: &str) -> Result<Self> {
+    pub fn new(vendor: Vendor, name: &str) -> Result<Self> {
         match name.split_once('.') {
             Some((schema, table)) => {
                 identifier("schema", schema).and(identifier("table", table))?
             }
             None => identifier("table", name)?,
         };
-        Ok(Self { dialect, style: dialect.style(), name: name.to_owned() })
+        Ok(Self { vendor, style: vendor.style(), name: name.to_owned() })
     }
 
-    /// Sets the placeholder style. The default is [`Dialect::style`].
+    /// Sets the placeholder style. The default is [`Vendor::style`].
     #[must_use]
     pub fn style(self, style: ParamStyle) -> Self {
         Self { style, ..self }
@@ -123,14 +123,14 @@ impl FencingTable {
 
     fn create_table(&self) -> String {
         let (table, bounds) = (&self.name, bounds("fence", 1));
-        match self.dialect {
-            Dialect::Sqlite | Dialect::Postgres => format!(
+        match self.vendor {
+            Vendor::Sqlite | Vendor::Postgres => format!(
                 "CREATE TABLE IF NOT EXISTS {table} \
                  (resource TEXT NOT NULL PRIMARY KEY, fence BIGINT NOT NULL {bounds})"
             ),
             // The key is binary, because a collation could treat different names as equal. InnoDB
             // is required for transactions and row locks.
-            Dialect::Mysql => format!(
+            Vendor::Mysql => format!(
                 "CREATE TABLE IF NOT EXISTS {table} \
                  (resource VARBINARY({}) NOT NULL PRIMARY KEY, fence BIGINT NOT NULL {bounds}, \
                  asked BIGINT {}) ENGINE = InnoDB",
@@ -151,8 +151,8 @@ impl FencingTable {
     #[must_use]
     pub fn validate(&self) -> Vec<String> {
         let (table, [resource, fencing_token]) = (&self.name, self.style.markers());
-        match self.dialect {
-            Dialect::Sqlite | Dialect::Postgres => {
+        match self.vendor {
+            Vendor::Sqlite | Vendor::Postgres => {
                 let row = if self.uses_search_path() {
                     format!("SELECT {resource}, {fencing_token} WHERE {}", self.fail_if_ambiguous())
                 } else {
@@ -168,7 +168,7 @@ impl FencingTable {
             // The first statement creates and locks the row, and the second compares. The second
             // always changes the row that it matches, so it does not matter whether the driver
             // reports matched or changed rows. Run without the first, it rejects the token.
-            Dialect::Mysql => {
+            Vendor::Mysql => {
                 let resource = as_utf8(resource);
                 vec![
                     format!(
@@ -189,15 +189,15 @@ impl FencingTable {
     #[must_use]
     pub fn remove(&self) -> String {
         let [resource, _] = self.style.markers();
-        let resource = match self.dialect {
-            Dialect::Sqlite | Dialect::Postgres => resource.to_owned(),
-            Dialect::Mysql => as_utf8(resource),
+        let resource = match self.vendor {
+            Vendor::Sqlite | Vendor::Postgres => resource.to_owned(),
+            Vendor::Mysql => as_utf8(resource),
         };
         format!("DELETE FROM {} WHERE resource = {resource}", self.name)
     }
 
     fn uses_search_path(&self) -> bool {
-        self.dialect == Dialect::Postgres && !self.name.contains('.')
+        self.vendor == Vendor::Postgres && !self.name.contains('.')
     }
 
     /// Returns a condition that is true if one permanent table has the name, and an error otherwise.

@@ -75,9 +75,9 @@ impl EtcdStore {
             let _ = wait.queued.set(());
             let keep_alive = self.keep_alive(request, &session);
             let report = report_backlog(&self.env, wait, |it| self.write_backlog(request, it));
-            let turn = run_unless(keep_alive, self.await_turn(request, &mut position));
-            let Ok(turn) = run_unless(report, turn).await;
-            sent = turn??;
+            let held = run_unless(keep_alive, self.wait_until_held(request, &mut position));
+            let Ok(held) = run_unless(report, held).await;
+            sent = held??;
         }
         // The attempt may also have waited in an earlier call, which ended with an outage.
         let until = sent + min_initial_ttl(request.ttl, session.shared) + request.lock_delay;
@@ -149,7 +149,7 @@ impl EtcdStore {
     }
 
     /// Returns once a read shows that the attempt holds the lock, with the time of that read.
-    async fn await_turn(
+    async fn wait_until_held(
         &self,
         request: &AcquireRequest,
         position: &mut Position,

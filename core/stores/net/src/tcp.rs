@@ -140,7 +140,7 @@ mod tests {
 
     use super::*;
 
-    /// A listener with a full backlog drops packets, like a broken route.
+    /// A listener with a full accept queue drops packets, like a broken route.
     #[tokio::test]
     async fn an_unresponsive_address_does_not_hide_the_next() {
         let dead = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
@@ -150,7 +150,7 @@ mod tests {
         let addresses = [dead.local_addr().unwrap(), good.local_addr().unwrap()];
         let brief = Duration::from_millis(100);
         let fill = || std::net::TcpStream::connect_timeout(&addresses[0], brief).ok();
-        let _backlog: Vec<_> = std::iter::from_fn(fill).collect();
+        let _queued: Vec<_> = std::iter::from_fn(fill).collect();
 
         let socket = connect_any(&addresses, &AtomicUsize::new(0)).await.unwrap();
         assert_eq!(socket.peer_addr().unwrap(), addresses[1]);

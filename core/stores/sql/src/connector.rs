@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::driver::{Connection, Driver, OnNotification};
 use super::statements::Statements;
-use super::{SqlDialect, SqlUrl};
+use super::{SqlUrl, Vendor};
 
 /// The default time for connecting, divided among the URL's hosts.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
@@ -65,11 +65,11 @@ impl Connector {
         clock: Option<&'static str>,
         provider: Option<Arc<dyn CredentialsProvider>>,
     ) -> Arc<Self> {
-        let driver: Box<dyn Driver> = match url.dialect {
+        let driver: Box<dyn Driver> = match url.vendor {
             #[cfg(feature = "postgres")]
-            SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
+            Vendor::Postgres => Box::new(super::postgres::PostgresDriver::default()),
             #[cfg(feature = "mysql")]
-            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver { env: env.clone() }),
+            Vendor::Mysql => Box::new(super::mysql::MysqlDriver { env: env.clone() }),
             #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
             _ => unreachable!("the URL of a database without a driver is not parsed"),
         };

@@ -132,7 +132,7 @@ impl Database {
         let names = Vec::from_iter(limits.keys().cloned());
         let first = sql.lock_rows(Table::Locks, &names, &reads);
         // The second try of a renewal must not wait for the first, whose connection may be dead.
-        let turns = if queues == Queues::None { &[] } else { &names[..] };
+        let locked_rows = if queues == Queues::None { &[] } else { &names[..] };
         let decide = move |rows| {
             let (sql, (mut locks, at)) = (&connector.sql, LockRows::parse(rows)?);
             if locks.0.len() != limits.len() {
@@ -159,7 +159,7 @@ impl Database {
             let end = if must_be_durable(&value) { sql.commit(&writes) } else { sql.end(&writes) };
             Ok((Outcome::Done(value, handoffs), Some(end)))
         };
-        pool.transact(urgency, turns, first, decide).await
+        pool.transact(urgency, locked_rows, first, decide).await
     }
 
     /// Runs statements that read locks and their waiters, without locking them.

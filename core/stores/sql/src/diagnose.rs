@@ -11,7 +11,7 @@ use leasehold_engine::raw::runtime::timeout_at;
 use leasehold_engine::{Error, ErrorKind, Finding, Result, Severity};
 use tokio::sync::{Notify, oneshot};
 
-use super::SqlDialect;
+use super::Vendor;
 use super::connector::{Connector, Role};
 use super::driver::{Connection, Failure, Row, SqlError, schema_advice};
 use super::shedlock::diagnose::check_time_columns;
@@ -49,7 +49,7 @@ pub(super) async fn diagnose(
 async fn run(connector: &Connector, findings: &mut Vec<Finding>) -> Result<()> {
     let connection = connector.connect(Role::Requests, None).await?.connection;
     let url = &connector.sql.url;
-    let postgres = url.dialect == SqlDialect::Postgres;
+    let postgres = url.vendor == Vendor::Postgres;
     let mut checks = Checks { connector, connection, postgres };
     for table in checks.tables().await? {
         findings.extend(checks.access(&table).await?);

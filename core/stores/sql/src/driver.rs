@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 
-use super::{SqlDialect, SqlUrl};
+use super::{SqlUrl, Vendor};
 
 const MAX_QUOTED_CHARS: usize = 300;
 /// MySQL reports a missing table as a missing privilege, unless the user may access it.
@@ -98,9 +98,9 @@ impl From<Error> for SqlError {
 
 /// Returns the end of a message about tables that the user may not create or access.
 pub(super) fn schema_advice(url: &SqlUrl) -> &'static str {
-    match url.dialect {
-        SqlDialect::Postgres => "; to use another schema, add schema= to the URL of every client",
-        SqlDialect::Mysql => "",
+    match url.vendor {
+        Vendor::Postgres => "; to use another schema, add schema= to the URL of every client",
+        Vendor::Mysql => "",
     }
 }
 
@@ -119,9 +119,9 @@ pub(super) fn connect_error(
 }
 
 pub(super) fn tls_not_offered(url: &SqlUrl) -> Error {
-    let source = match url.dialect {
-        SqlDialect::Postgres => "the URL, PGSSLMODE or PGSSLROOTCERT",
-        SqlDialect::Mysql => "the URL",
+    let source = match url.vendor {
+        Vendor::Postgres => "the URL, PGSSLMODE or PGSSLROOTCERT",
+        Vendor::Mysql => "the URL",
     };
     Error::new(ErrorKind::StoreFailed, format!("{url} does not offer TLS, which {source} requires"))
 }

@@ -31,14 +31,14 @@ mod pool;
 mod postgres;
 mod queue_statements;
 mod reconnect;
+mod row_mutexes;
 mod schema;
 mod shedlock;
 mod statements;
 mod store;
-mod turns;
 mod url;
 mod waiter_row;
 
 pub use store::SqlStore;
-use url::SqlDialect;
 pub use url::SqlUrl;
+use url::Vendor;

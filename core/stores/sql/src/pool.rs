@@ -20,7 +20,7 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use super::connector::{Connector, HostConnection, Role};
 use super::driver::{Connection, Failure, Row, SqlError, schema_advice};
 use super::reconnect::Reconnect;
-use super::turns::Turns;
+use super::row_mutexes::RowMutexes;
 
 /// A request that takes longer may be waiting for a deposed primary.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ pub(super) struct Pool {
     /// Has one permit less, which is thereby reserved for urgent requests.
     normal_permits: Arc<Semaphore>,
     /// By urgency, so that a release does not queue behind acquires.
-    turns: [Turns; 2],
+    row_mutexes: [RowMutexes; 2],
     /// Notified when a request has finished with its connection.
     returned: Notify,
     state: Mutex<State>,
@@ -103,7 +103,7 @@ impl Pool {
             role,
             permits: Arc::new(Semaphore::new(size)),
             normal_permits: Arc::new(Semaphore::new((size - 1).max(1))),
-            turns: Default::default(),
+            row_mutexes: Default::default(),
             returned: Notify::new(),
             state: Mutex::new(state),
         })
@@ -138,7 +138,7 @@ impl Pool {
     }
 
     /// Runs `first`, which must be safe to repeat. `decide` maps its rows to the result, and to the
-    /// statements that end the transaction. It first waits for its [turns](Turns) on the locks `names`.
+    /// statements that end the transaction. It first waits for the [mutexes](RowMutexes) of the locks `names`.
     pub(super) async fn transact<T: Send + 'static>(
         self: &Arc<Self>,
         urgency: Urgency,
@@ -157,7 +157,7 @@ impl Pool {
         first: String,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError> + Send + Sync + 'static,
     ) -> Result<Response<T>> {
-        let turns = self.turns[urgency as usize].take(names).await;
+        let row_guards = self.row_mutexes[urgency as usize].lock(names).await;
         let normal = (urgency == Urgency::Normal).then_some(&self.normal_permits);
         let mut permits = Vec::with_capacity(2);
         for semaphore in normal.into_iter().chain([&self.permits]) {
@@ -175,10 +175,10 @@ impl Pool {
                 response = timeout_at(env, deadline, &mut run).await;
             }
             if let Some(response) = response {
-                drop((permits, turns));
+                drop((permits, row_guards));
                 return drop(sender.send(response));
             }
-            drop(turns);
+            drop(row_guards);
             pool.close_idle_before(start);
             // Beyond the client's allowance, a stalled connection keeps its place in the pool.
             let allowance = pool.connector.stalled.try_acquire();

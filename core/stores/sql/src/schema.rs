@@ -5,7 +5,7 @@ use leasehold_engine::raw::postgres_catalog as catalog;
 
 use super::connector::{Connector, Role};
 use super::pool::{Pool, Urgency};
-use super::{SqlDialect, SqlUrl};
+use super::{SqlUrl, Vendor};
 
 impl SqlUrl {
     /// Creates the tables, unless they exist.
@@ -28,13 +28,13 @@ impl SqlUrl {
     #[must_use]
     pub fn create_tables_sql(&self) -> String {
         let (locks, values, prefix) = (self.table("locks"), self.table("kv"), &self.table_prefix);
-        let (name, text, engine) = match self.dialect {
-            SqlDialect::Postgres => ("BYTEA", "TEXT", ""),
-            SqlDialect::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
+        let (name, text, engine) = match self.vendor {
+            Vendor::Postgres => ("BYTEA", "TEXT", ""),
+            Vendor::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
         };
         if let Some(table) = &self.shedlock_table {
             // MySQL's TIMESTAMP would depend on each session's time zone.
-            let time = if self.dialect == SqlDialect::Mysql { "DATETIME" } else { "TIMESTAMP" };
+            let time = if self.vendor == Vendor::Mysql { "DATETIME" } else { "TIMESTAMP" };
             let create = format!(
                 "\
 CREATE TABLE IF NOT EXISTS {locks} (
@@ -44,22 +44,22 @@ CREATE TABLE IF NOT EXISTS {locks} (
   locked_by VARCHAR(255) NOT NULL
 ){engine};"
             );
-            if self.dialect == SqlDialect::Postgres && self.schema.is_none() {
+            if self.vendor == Vendor::Postgres && self.schema.is_none() {
                 return catalog::create_unless_found(table, &create, "") + ";\n";
             }
             return create + "\n";
         }
         let waiters = self.table("waiters");
         let (order, owner) = (format!("{prefix}queue_order"), format!("{prefix}queue_owner"));
-        let (inline_indexes, indexes) = match self.dialect {
-            SqlDialect::Postgres => (
+        let (inline_indexes, indexes) = match self.vendor {
+            Vendor::Postgres => (
                 String::new(),
                 format!(
                     "CREATE INDEX IF NOT EXISTS {order} ON {waiters} (name, precedence, seq);\n\
                      CREATE INDEX IF NOT EXISTS {owner} ON {waiters} (owner) WHERE owner IS NOT NULL;\n"
                 ),
             ),
-            SqlDialect::Mysql => (
+            Vendor::Mysql => (
                 format!(",\n  KEY {order} (name, precedence, seq),\n  KEY {owner} (owner)"),
                 String::new(),
             ),
@@ -108,11 +108,11 @@ CREATE TABLE IF NOT EXISTS {waiters} (
     /// Returns the query of [`check_lease_sql`](crate::fencing::sql::check_lease_sql).
     pub fn check_lease_sql(&self) -> String {
         let (locks, prefix) = (self.table("locks"), &self.table_prefix);
-        match self.dialect {
-            SqlDialect::Postgres => format!(
+        match self.vendor {
+            Vendor::Postgres => format!(
                 "SELECT 1 FROM {locks} WHERE name = convert_to($1, 'UTF8') AND holder_token = $2 FOR KEY SHARE"
             ),
-            SqlDialect::Mysql => format!(
+            Vendor::Mysql => format!(
                 "SELECT 1 FROM {locks} FORCE INDEX ({prefix}holder) WHERE name = ? AND holder_token = ? LOCK IN SHARE MODE"
             ),
         }
@@ -127,9 +127,9 @@ CREATE TABLE IF NOT EXISTS {waiters} (
     /// On PostgreSQL it is always qualified, because the search path differs between roles and
     /// sessions. MySQL has no search path, and uses the URL's database.
     pub(super) fn table(&self, suffix: &str) -> String {
-        let schema = match self.dialect {
-            SqlDialect::Postgres => format!("\"{}\".", self.schema_or_default()),
-            SqlDialect::Mysql => String::new(),
+        let schema = match self.vendor {
+            Vendor::Postgres => format!("\"{}\".", self.schema_or_default()),
+            Vendor::Mysql => String::new(),
         };
         match &self.shedlock_table {
             Some(table) => format!("{schema}{table}"),

@@ -1,4 +1,4 @@
-//! The SQL text, in both dialects.
+//! The SQL text, for both vendors.
 //!
 //! Values are written into the text, because several statements with parameters cannot share a round
 //! trip. They are only numbers and hexadecimal literals, so nothing needs escaping.
@@ -11,7 +11,7 @@ use leasehold_engine::raw::{AttemptId, BootTime, Timestamp};
 use leasehold_engine::{Error, ErrorKind, Name, Result};
 
 use super::driver::Row;
-use super::{SqlDialect, SqlUrl};
+use super::{SqlUrl, Vendor};
 
 /// How long an unused row is kept. Its last fencing token guards against a backward clock step.
 const ROW_RETENTION: Duration = Duration::from_secs(3600);
@@ -68,7 +68,7 @@ pub(super) struct LockColumns {
 
 impl Statements {
     pub(super) fn new(url: Arc<SqlUrl>, test_clock: Option<&'static str>) -> Self {
-        let postgres = url.dialect == SqlDialect::Postgres;
+        let postgres = url.vendor == Vendor::Postgres;
         let (clock, statement_time) = match (test_clock, postgres) {
             (Some(clock), _) => (clock, clock),
             (None, true) => (

@@ -70,7 +70,7 @@ impl SqlStore {
     }
 
     pub(super) fn on(connector: Arc<Connector>) -> Self {
-        let (env, store) = (&connector.env, connector.sql.url.dialect.name());
+        let (env, store) = (&connector.env, connector.sql.url.vendor.name());
         let requests = Pool::new(&connector, Role::Requests);
         let mut capabilities = Capabilities::of_queue_store(store, false, FAULT_TOLERANCE);
         // A request that needs a transaction can be overtaken by one that takes a shortcut.

@@ -1,6 +1,6 @@
 //! PostgreSQL's search path, which differs between roles and sessions, must not select a table.
 
-use leasehold::fencing::sql::{Dialect, FencingTable};
+use leasehold::fencing::sql::{FencingTable, Vendor};
 use leasehold::{ErrorKind, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::postgres;
@@ -74,7 +74,7 @@ fn fencing_table_must_be_unique_or_qualified(server: &SqlServer) {
         session.batch_execute(&format!("SET search_path = {schema}")).expect("set");
         session
     });
-    let table = |name| FencingTable::new(Dialect::Postgres, name).expect("a valid name");
+    let table = |name| FencingTable::new(Vendor::Postgres, name).expect("a valid name");
     let validate = |session: &mut Client, name, token: i64| {
         session.execute(&table(name).validate()[0], &[&"account", &token])
     };

@@ -4,7 +4,7 @@ use std::sync::Barrier;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use leasehold::Name;
-use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable};
+use leasehold::fencing::sql::{FencingColumn, FencingTable, Vendor};
 use leasehold_testkit::cases;
 use leasehold_testkit::suite::Case;
 
@@ -37,16 +37,16 @@ impl<'a> Fixture<'a> {
         let (tokens, log) = (unique_name("tokens"), unique_name("log"));
         let fixture = Self {
             database,
-            tokens: FencingTable::new(database.dialect(), &tokens).expect("valid identifier"),
+            tokens: FencingTable::new(database.vendor(), &tokens).expect("valid identifier"),
             log,
         };
         let mut connection = database.open();
         for _ in 0..2 {
             connection.exec(&fixture.tokens.create());
         }
-        let id_type = match database.dialect() {
-            Dialect::Postgres => "BIGSERIAL PRIMARY KEY",
-            Dialect::Mysql => "BIGINT AUTO_INCREMENT PRIMARY KEY",
+        let id_type = match database.vendor() {
+            Vendor::Postgres => "BIGSERIAL PRIMARY KEY",
+            Vendor::Mysql => "BIGINT AUTO_INCREMENT PRIMARY KEY",
             _ => "INTEGER PRIMARY KEY",
         };
         connection.exec(&format!("CREATE TABLE {} (id {id_type}, token BIGINT)", fixture.log));
@@ -320,7 +320,7 @@ fn out_of_range_token_is_an_error(database: &Database) {
     let mut column_connection = database.open();
     let (table, column) = (
         unique_name("account"),
-        FencingColumn::new(database.dialect(), "token", placeholder(database)),
+        FencingColumn::new(database.vendor(), "token", placeholder(database)),
     );
     let column = column.expect("valid identifier");
     column_connection.exec(&format!("CREATE TABLE {table} (id BIGINT, {})", column.definition_sql));
@@ -344,7 +344,7 @@ fn out_of_range_token_is_an_error(database: &Database) {
 fn fencing_column_protects_row(database: &Database) {
     let mut connection = database.open();
     let table = unique_name("account");
-    let column = FencingColumn::new(database.dialect(), "token", placeholder(database))
+    let column = FencingColumn::new(database.vendor(), "token", placeholder(database))
         .expect("valid identifier");
     connection.exec(&format!("CREATE TABLE {table} (id BIGINT, balance BIGINT)"));
     connection.exec(&format!("INSERT INTO {table} VALUES (42, 100)"));
@@ -357,8 +357,8 @@ fn fencing_column_protects_row(database: &Database) {
         let FencingColumn { set_sql: set, where_sql: condition, .. } = &column;
         format!("UPDATE {table} SET balance = {balance}, {set} WHERE id = {id} AND {condition}")
     };
-    let values = |token| match database.dialect() {
-        Dialect::Postgres => vec![Value::Token(token)],
+    let values = |token| match database.vendor() {
+        Vendor::Postgres => vec![Value::Token(token)],
         _ => vec![Value::Token(token); 2],
     };
     let mut changed = |id, balance, token| {
@@ -379,5 +379,5 @@ fn fencing_column_protects_row(database: &Database) {
 }
 
 fn placeholder(database: &Database) -> &'static str {
-    if database.dialect() == Dialect::Postgres { "$1" } else { "?" }
+    if database.vendor() == Vendor::Postgres { "$1" } else { "?" }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold::fencing::sql::Dialect;
+use leasehold::fencing::sql::Vendor;
 use leasehold_testkit::mysql;
 use leasehold_testkit::mysql::consts::CapabilityFlags;
 use leasehold_testkit::mysql::prelude::Queryable;
@@ -52,11 +52,11 @@ pub(crate) trait Connection: Send {
 }
 
 impl Database {
-    pub(crate) fn dialect(&self) -> Dialect {
+    pub(crate) fn vendor(&self) -> Vendor {
         match self {
-            Self::Sqlite(_) => Dialect::Sqlite,
-            Self::Postgres { .. } => Dialect::Postgres,
-            Self::Mysql { .. } => Dialect::Mysql,
+            Self::Sqlite(_) => Vendor::Sqlite,
+            Self::Postgres { .. } => Vendor::Postgres,
+            Self::Mysql { .. } => Vendor::Mysql,
         }
     }
 

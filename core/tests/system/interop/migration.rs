@@ -24,7 +24,7 @@ use super::foreign::raw_connection;
 const OLD_DIALECTS: [Dialect; 3] = [Dialect::Plain, Dialect::PythonRedisLock, Dialect::Redisson];
 
 /// A waiter's label and its lease.
-type Grant = (&'static str, Lease);
+type Winner = (&'static str, Lease);
 
 /// The old key and the new key of one lock.
 struct KeyPair<'s> {
@@ -84,7 +84,7 @@ impl<'s> KeyPair<'s> {
         label: &'static str,
         dual: bool,
         ahead: u64,
-        grants: &mpsc::Sender<Grant>,
+        grants: &mpsc::Sender<Winner>,
     ) -> ScopedJoinHandle<'t, ()> {
         let (client, grants) = (self.client(dual), grants.clone());
         let observer = self.client(false);
@@ -107,7 +107,7 @@ fn await_waiters(observer: &Client, count: u64) {
     }
 }
 
-fn next_grant(grants: &mpsc::Receiver<Grant>) -> Grant {
+fn next_grant(grants: &mpsc::Receiver<Winner>) -> Winner {
     grants.recv_timeout(LONG_TTL).expect("receive a grant")
 }
 

@@ -35,7 +35,7 @@ import leasehold.LockTimeoutException;
 import leasehold.LostReason;
 import leasehold.Owner;
 import leasehold.ReleaseStatus;
-import leasehold.fencing.Dialect;
+import leasehold.fencing.Vendor;
 import leasehold.fencing.FencingColumn;
 import leasehold.fencing.FencingTable;
 import leasehold.fencing.FencingValidator;
@@ -417,9 +417,9 @@ class BlockingTest {
             assertEquals(List.of("" + lease.getFencingToken(), "DECRBY", "left", "3"), arguments);
         }
         assertEquals(List.of("fence", "left"), RedisFencing.keys("fence", "left"));
-        assertEquals(1, new FencingTable("fences", Dialect.POSTGRESQL, ParamStyle.DOLLAR).getValidateSql().size());
-        assertEquals("fence <= ?", new FencingColumn("fence", Dialect.SQLITE).getWhereSql());
-        assertRejected("invalid table name", () -> new FencingTable("a b", Dialect.MYSQL));
+        assertEquals(1, new FencingTable("fences", Vendor.POSTGRESQL, ParamStyle.DOLLAR).getValidateSql().size());
+        assertEquals("fence <= ?", new FencingColumn("fence", Vendor.SQLITE).getWhereSql());
+        assertRejected("invalid table name", () -> new FencingTable("a b", Vendor.MYSQL));
         assertFalse(other.isLocked("a"));
     }
 

@@ -1,7 +1,7 @@
 internal import LeaseholdNative
 
-/// An SQL dialect.
-public enum SQLDialect: String, Sendable {
+/// A kind of SQL database.
+public enum SQLVendor: String, Sendable {
     /// SQLite 3.24 or later.
     case sqlite
     /// PostgreSQL and compatible databases.
@@ -26,7 +26,7 @@ public enum SQLParameterStyle: String, Sendable {
 /// holders until the commit, at any isolation level. Outside a transaction, the check protects nothing.
 ///
 /// ```swift
-/// let tokens = try FencingTable("fencing_tokens", dialect: .postgresql, parameterStyle: .dollar)
+/// let tokens = try FencingTable("fencing_tokens", vendor: .postgresql, parameterStyle: .dollar)
 /// try await tokens.validate("account:42", fencingToken: lease.fencingToken) { sql, resource, token in
 ///     try await transaction.execute(sql, resource, token).changedRows
 /// }
@@ -38,12 +38,12 @@ public struct FencingTable: Sendable {
     ///
     /// - Parameters:
     ///   - name: The table's name.
-    ///   - dialect: The database.
+    ///   - vendor: The database.
     ///   - parameterStyle: The driver's placeholders.
     /// - Throws: ``LockError/Code/invalidInput`` if the name is not an SQL identifier.
-    public init(_ name: String, dialect: SQLDialect, parameterStyle: SQLParameterStyle = .questionMark) throws {
+    public init(_ name: String, vendor: SQLVendor, parameterStyle: SQLParameterStyle = .questionMark) throws {
         sql = try Handle.root.callLocal(
-            Messages.fencingTableSQL(dialect: dialect.rawValue, name: name, paramStyle: parameterStyle.rawValue))
+            Messages.fencingTableSQL(vendor: vendor.rawValue, name: name, paramStyle: parameterStyle.rawValue))
     }
 
     /// The statement that creates the table unless it exists. On MySQL, it commits the open transaction.
@@ -85,7 +85,7 @@ public struct FencingTable: Sendable {
 /// SQL fragments for a row that stores its own fencing token.
 ///
 /// ```swift
-/// let token = try FencingColumn("fencing_token", dialect: .postgresql, placeholder: "$3")
+/// let token = try FencingColumn("fencing_token", vendor: .postgresql, placeholder: "$3")
 /// let update = "UPDATE account SET balance = $1, \(token.setSQL) WHERE id = $2 AND \(token.whereSQL)"
 /// ```
 ///
@@ -94,9 +94,9 @@ public struct FencingColumn: Sendable {
     private let sql: ColumnSQL
 
     /// Creates the fragments for a column. `placeholder` stands for the token; bind it twice if it is `?`.
-    public init(_ name: String, dialect: SQLDialect, placeholder: String = "?") throws {
+    public init(_ name: String, vendor: SQLVendor, placeholder: String = "?") throws {
         sql = try Handle.root.callLocal(
-            Messages.fencingColumnSQL(dialect: dialect.rawValue, name: name, placeholder: placeholder))
+            Messages.fencingColumnSQL(vendor: vendor.rawValue, name: name, placeholder: placeholder))
     }
 
     /// The fragment for `CREATE TABLE`.

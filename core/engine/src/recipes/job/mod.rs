@@ -6,7 +6,7 @@
 //! when a process tries, so skew can make a tick early or late, but cannot repeat it.
 
 mod claim;
-mod cron_dialects;
+mod cron_variants;
 mod info;
 mod schedule;
 mod state;

@@ -10,7 +10,7 @@ use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 use serde::{Deserialize, Serialize};
 
-use super::cron_dialects::ambiguity;
+use super::cron_variants::ambiguity;
 use crate::options::{MAX_TTL, MIN_TTL};
 use crate::sys::wall_time;
 use crate::{Error, ErrorKind, Result};

@@ -190,8 +190,8 @@ impl Heartbeat {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HeartbeatResponse {
     /// The waiters that must repeat their requests, because they have been granted or are no longer
-    /// in the queue. A backend whose heartbeat cannot advance the queue also lists a head whose turn
-    /// has come.
+    /// in the queue. A backend whose heartbeat cannot advance the queue also lists a head that can
+    /// be granted.
     pub repeat: Vec<AttemptId>,
     /// Whether one of the waiters is first.
     pub is_head: bool,

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::join_all;
 
-use super::waiters::{Turn, WaiterRegistry};
+use super::waiters::{WaitOutcome, WaiterRegistry};
 use super::{AcquireResponse, BackendListener, QueueBackend};
 use crate::options::{MAX_DIRECT_HANDOFF_TTL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::runtime::timeout_at;
@@ -34,7 +34,7 @@ impl QueueStore {
     }
 
     /// Sends the request once, and waits in the queue if the lock is busy.
-    async fn enqueue(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> Result<Turn> {
+    async fn enqueue(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> Result<WaitOutcome> {
         let sent = self.env.now();
         // Registered first, because a hand-off notification can overtake the response.
         let waiter = self.waiters.register(request, wait);
@@ -48,20 +48,20 @@ impl QueueStore {
         let (AcquireResponse::Queued { is_head, retry_after }, Some(options)) =
             (&response, request.wait)
         else {
-            return grant_of(request, sent, self.env.now(), response).map(Turn::Granted);
+            return grant_of(request, sent, self.env.now(), response).map(WaitOutcome::Granted);
         };
         let _ = wait.queued.set(());
         let due = self.waiters.heartbeat_time(*retry_after, *is_head);
-        let turn = if self.capabilities().queue {
+        let outcome = if self.capabilities().queue {
             self.waiters.pace.record(sent, self.env.now());
             // This response may be slower than the request's limits have allowed for.
             let due = due.min(sent + options.waiter_ttl / 2);
             self.waiters.on_queued(request.attempt_id, sent, due);
-            waiter.turn().await
+            waiter.outcome().await
         } else {
-            timeout_at(&self.env, due, waiter.turn()).await.unwrap_or(Some(Turn::Repeat))
+            timeout_at(&self.env, due, waiter.outcome()).await.unwrap_or(Some(WaitOutcome::Repeat))
         };
-        turn.ok_or_else(|| request.cancelled())
+        outcome.ok_or_else(|| request.cancelled())
     }
 
     /// Returns `request` with the options that depend on the backend.
@@ -108,7 +108,7 @@ impl Store for QueueStore {
     ) -> BoxFuture<'a, Result<Grant>> {
         Box::pin(async move {
             loop {
-                if let Turn::Granted(grant) = self.enqueue(request, wait).await? {
+                if let WaitOutcome::Granted(grant) = self.enqueue(request, wait).await? {
                     return Ok(grant);
                 }
             }

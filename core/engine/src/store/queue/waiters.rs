@@ -26,7 +26,7 @@ const HEARTBEAT_ALIGNMENT: Duration = Duration::from_millis(50);
 const MAX_AGE_DIVISOR: u32 = 10;
 
 /// How a wait in the queue ended.
-pub(super) enum Turn {
+pub(super) enum WaitOutcome {
     /// The lock was handed off with its full ttl.
     Granted(Grant),
     /// The waiter must repeat its request, for example to confirm a provisional lease.
@@ -69,21 +69,21 @@ struct Waiter {
     notice: Option<HandOffNotice>,
     /// False if a notification may describe data that the store has since lost.
     trusts_notice: bool,
-    turn: oneshot::Sender<Turn>,
+    outcome: oneshot::Sender<WaitOutcome>,
 }
 
 impl Waiter {
     fn notify(self, notice: &HandOffNotice, now: BootTime) {
         let ttl = self.request.ttl;
         let is_recent = |sent: &BootTime| now.since(*sent) <= ttl / MAX_AGE_DIVISOR;
-        let turn = match self.queued_at.filter(is_recent) {
+        let outcome = match self.queued_at.filter(is_recent) {
             Some(sent) if self.trusts_notice && !notice.provisional => {
                 let token = Some(notice.fencing_token).filter(|token| *token > 0);
-                Turn::Granted(Grant::new(token, now, lease_deadline(sent, ttl)))
+                WaitOutcome::Granted(Grant::new(token, now, lease_deadline(sent, ttl)))
             }
-            _ => Turn::Repeat,
+            _ => WaitOutcome::Repeat,
         };
-        let _ = self.turn.send(turn);
+        let _ = self.outcome.send(outcome);
     }
 }
 
@@ -105,13 +105,13 @@ impl State {
 pub(super) struct WaiterGuard<'a> {
     registry: ForkLocal<&'a WaiterRegistry>,
     attempt_id: AttemptId,
-    turn: oneshot::Receiver<Turn>,
+    outcome: oneshot::Receiver<WaitOutcome>,
 }
 
 impl WaiterGuard<'_> {
-    /// Waits for the waiter's turn. Returns `None` if the attempt was released meanwhile.
-    pub(super) async fn turn(mut self) -> Option<Turn> {
-        (&mut self.turn).await.ok()
+    /// Waits until the wait ends. Returns `None` if the attempt was released meanwhile.
+    pub(super) async fn outcome(mut self) -> Option<WaitOutcome> {
+        (&mut self.outcome).await.ok()
     }
 }
 
@@ -138,17 +138,17 @@ impl WaiterRegistry {
 
     /// Registers a waiter whose request is about to be sent.
     pub(super) fn register(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> WaiterGuard<'_> {
-        let (sender, turn) = oneshot::channel();
+        let (sender, outcome) = oneshot::channel();
         let waiter = Waiter {
             request: request.clone(),
             wait: Arc::clone(wait),
             queued_at: None,
             notice: None,
             trusts_notice: !wait.was_sent(),
-            turn: sender,
+            outcome: sender,
         };
         lock(&self.state).waiters.insert(request.attempt_id, waiter);
-        WaiterGuard { registry: ForkLocal::new(self), attempt_id: request.attempt_id, turn }
+        WaiterGuard { registry: ForkLocal::new(self), attempt_id: request.attempt_id, outcome }
     }
 
     pub(super) fn remove(&self, attempt_id: AttemptId) {
@@ -279,7 +279,7 @@ impl WaiterRegistry {
                 }
             }
             drop(state);
-            repeat.into_iter().for_each(|waiter| drop(waiter.turn.send(Turn::Repeat)));
+            repeat.into_iter().for_each(|waiter| drop(waiter.outcome.send(WaitOutcome::Repeat)));
             self.schedule(&heartbeat.name, due);
         }
     }

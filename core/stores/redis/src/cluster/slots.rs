@@ -138,7 +138,7 @@ impl SlotMap {
         node
     }
 
-    /// Returns the nodes to query. The primaries take turns, because one may have a stale view.
+    /// Returns the nodes to query. It rotates among the primaries, because one may have a stale view.
     fn candidates(&self) -> Vec<Address> {
         let mut state = lock(&self.state);
         state.refreshes = state.refreshes.wrapping_add(1);

@@ -5,7 +5,6 @@
 //! `docs/redlock.md` its guarantees and assumptions.
 
 mod acquire;
-mod backlog;
 mod ballot;
 mod diagnose;
 #[cfg(feature = "fuzz")]
@@ -13,6 +12,7 @@ mod diagnose;
 pub mod fuzz;
 mod inspect;
 mod lease;
+mod missed_calls;
 mod nodes;
 mod scripts;
 mod store;

@@ -12,7 +12,7 @@ use leasehold_engine::{Error, ErrorKind, Result};
 use redis::{Cmd, Value};
 
 use super::RedlockUrl;
-use super::backlog::Backlog;
+use super::missed_calls::MissedCalls;
 use super::scripts::{Reply, Report};
 use crate::codec::decode;
 use crate::scripts::{Invocation, Script};
@@ -53,7 +53,7 @@ struct Node {
     transport: Standalone,
     /// Whether the last request got no response.
     suspect: AtomicBool,
-    backlog: Mutex<Backlog>,
+    missed_calls: Mutex<MissedCalls>,
 }
 
 impl Nodes {
@@ -66,7 +66,7 @@ impl Nodes {
                 &url.config(),
             ),
             suspect: AtomicBool::new(false),
-            backlog: Mutex::default(),
+            missed_calls: Mutex::default(),
         });
         let seen = Mutex::new(vec![Seen::default(); url.nodes.len()]);
         Self { env: env.clone(), nodes: nodes.collect(), seen }
@@ -84,8 +84,8 @@ impl Nodes {
         &self.nodes[index].transport
     }
 
-    pub(super) fn backlog(&self, index: usize) -> &Mutex<Backlog> {
-        &self.nodes[index].backlog
+    pub(super) fn missed_calls(&self, index: usize) -> &Mutex<MissedCalls> {
+        &self.nodes[index].missed_calls
     }
 
     pub(super) fn is_suspect(&self, index: usize) -> bool {
@@ -119,7 +119,7 @@ impl Nodes {
     }
 
     pub(super) async fn close(&self) {
-        self.flush_backlogs().await;
+        self.flush_missed_calls().await;
         self.nodes.iter().for_each(|node| node.transport.close());
     }
 

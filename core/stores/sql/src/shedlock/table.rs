@@ -4,11 +4,11 @@ use leasehold_engine::raw::postgres_catalog as catalog;
 use leasehold_engine::{Error, ErrorKind, Result};
 
 use crate::driver::Row;
-use crate::{SqlDialect, SqlUrl};
+use crate::{SqlUrl, Vendor};
 
 /// Returns the query that lists the candidates, or `None` if the URL identifies the table.
 pub(crate) fn lookup_sql(url: &SqlUrl) -> Option<String> {
-    let unqualified = url.dialect == SqlDialect::Postgres && url.schema.is_none();
+    let unqualified = url.vendor == Vendor::Postgres && url.schema.is_none();
     let table = url.shedlock_table.as_ref().filter(|_| unqualified)?;
     let tables = catalog::tables_named(table, false);
     Some(format!("SELECT quote_ident(nspname) || '.{table}' {tables} ORDER BY 1"))

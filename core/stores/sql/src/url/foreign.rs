@@ -2,7 +2,7 @@
 //! unchanged. An error completes the sentence "the postgres URL …".
 //!
 //! The sources are the manuals of libpq, pgJDBC, MySQL's and MariaDB's Connector/J, SQLAlchemy's
-//! dialects, Prisma, node-postgres, mysql2, Rails, Doctrine, pgx and go-sql-driver.
+//! drivers, Prisma, node-postgres, mysql2, Rails, Doctrine, pgx and go-sql-driver.
 
 use leasehold_engine::raw::url::DatabaseScheme;
 

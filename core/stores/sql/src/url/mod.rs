@@ -36,14 +36,14 @@ const MAX_SCHEMA_LEN: usize = 63;
 
 /// The kind of database server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum SqlDialect {
+pub(crate) enum Vendor {
     /// PostgreSQL.
     Postgres,
     /// MySQL or MariaDB.
     Mysql,
 }
 
-impl SqlDialect {
+impl Vendor {
     /// Returns `postgres` or `mysql`.
     #[must_use]
     pub(crate) const fn name(self) -> &'static str {
@@ -61,7 +61,7 @@ impl SqlDialect {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SqlUrl {
     /// The kind of server.
-    pub(crate) dialect: SqlDialect,
+    pub(crate) vendor: Vendor,
     /// The hosts or socket paths, and their ports. The first one that accepts writes is used.
     pub(crate) hosts: Vec<(String, u16)>,
     /// The user.
@@ -145,13 +145,13 @@ impl SqlUrl {
         if database.is_empty() {
             return Err(needs_database(store));
         }
-        let (dialect, default_port) = match store {
-            "postgres" => (SqlDialect::Postgres, 5432),
-            _ => (SqlDialect::Mysql, 3306),
+        let (vendor, default_port) = match store {
+            "postgres" => (Vendor::Postgres, 5432),
+            _ => (Vendor::Mysql, 3306),
         };
         let with_port = |(host, port): (_, Option<u16>)| (host, port.unwrap_or(default_port));
         Ok(Self {
-            dialect,
+            vendor,
             hosts: hosts.into_iter().map(with_port).collect(),
             user,
             password,
@@ -166,7 +166,7 @@ impl SqlUrl {
             connections: ConnectionBudget::of(DEFAULT_MAX_CONNECTIONS),
             connect_timeout: None,
             idle_timeout: DEFAULT_IDLE_TIMEOUT,
-            listen: dialect == SqlDialect::Postgres,
+            listen: vendor == Vendor::Postgres,
             application_name: None,
             options: None,
             channel_binding: None,
@@ -222,7 +222,7 @@ impl SqlUrl {
         value: String,
         tls: &mut TlsParameters,
     ) -> Result<bool, String> {
-        let postgres = self.dialect == SqlDialect::Postgres;
+        let postgres = self.vendor == Vendor::Postgres;
         let shedlock = self.shedlock_table.is_some();
         let invalid =
             |expected: &str| format!("has an invalid value for {name}: expected {expected}");
@@ -346,7 +346,7 @@ impl fmt::Display for SqlUrl {
         };
         let hosts = self.hosts.iter().map(host).collect::<Vec<_>>().join(",");
         let database = utf8_percent_encode(&self.database, ESCAPED);
-        write!(f, "{}://***@{hosts}/{database}", self.dialect.name())?;
+        write!(f, "{}://***@{hosts}/{database}", self.vendor.name())?;
         write_query(f, self.parameters.iter().map(|(name, value)| (name.as_str(), Some(value))))
     }
 }

@@ -364,12 +364,12 @@ internal object Protocol {
         Topic("LockEvents", writeJson(jsonObjectOf())) { v -> toLockEvent(v) }
 
     /** Returns the statements for a table. */
-    fun fencingTableSql(dialect: String, name: String, paramStyle: String): Request<TableSql> =
-        Request("FencingTableSql", writeJson(jsonObjectOf("dialect" to dialect, "name" to name, "param_style" to paramStyle))) { v -> toTableSql(v) }
+    fun fencingTableSql(vendor: String, name: String, paramStyle: String): Request<TableSql> =
+        Request("FencingTableSql", writeJson(jsonObjectOf("vendor" to vendor, "name" to name, "param_style" to paramStyle))) { v -> toTableSql(v) }
 
     /** Returns the fragments for a column. `placeholder` stands for the token. */
-    fun fencingColumnSql(dialect: String, name: String, placeholder: String): Request<ColumnSql> =
-        Request("FencingColumnSql", writeJson(jsonObjectOf("dialect" to dialect, "name" to name, "placeholder" to placeholder))) { v -> toColumnSql(v) }
+    fun fencingColumnSql(vendor: String, name: String, placeholder: String): Request<ColumnSql> =
+        Request("FencingColumnSql", writeJson(jsonObjectOf("vendor" to vendor, "name" to name, "placeholder" to placeholder))) { v -> toColumnSql(v) }
 
     /** Returns the value of the HTTP header. */
     fun formatHeader(lock: String, fencingToken: Long): Request<String> =

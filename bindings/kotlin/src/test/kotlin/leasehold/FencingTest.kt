@@ -17,7 +17,7 @@ import kotlin.test.fail
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.async
 import kotlinx.coroutines.runBlocking
-import leasehold.fencing.Dialect
+import leasehold.fencing.Vendor
 import leasehold.fencing.EtcdFencing
 import leasehold.fencing.FencingColumn
 import leasehold.fencing.FencingTable
@@ -59,7 +59,7 @@ internal class FencingTest {
     @EnumSource
     fun `a stale holder waits for the newer transaction and is then rejected`(database: Database): Unit = database.connect().use { first ->
         val second = database.connect()
-        val table = FencingTable("fences", database.dialect)
+        val table = FencingTable("fences", database.vendor)
         repeat(2) { table.create(first) }
         first.executeSql("CREATE TABLE log (fence BIGINT)")
         assertFailsWith<InvalidInputException> { table.validate(first, "the log", 7) }
@@ -97,7 +97,7 @@ internal class FencingTest {
     fun `a driver that does not report the row count is rejected`() {
         val statement = fake<PreparedStatement>("executeUpdate" to Statement.SUCCESS_NO_INFO)
         val connection = fake<Connection>("getAutoCommit" to false, "prepareStatement" to statement)
-        assertFailsWith<InvalidInputException> { FencingTable("fences", Dialect.POSTGRESQL).validate(connection, "the log", 7) }
+        assertFailsWith<InvalidInputException> { FencingTable("fences", Vendor.POSTGRESQL).validate(connection, "the log", 7) }
     }
 
     /** Implements an interface with a fixed result for each method name, and null for the others. */
@@ -107,7 +107,7 @@ internal class FencingTest {
     @ParameterizedTest
     @EnumSource
     fun `a fencing column rejects an update with a stale token`(database: Database): Unit = database.connect().use { connection ->
-        val column = FencingColumn("fence", database.dialect)
+        val column = FencingColumn("fence", database.vendor)
         connection.executeSql("CREATE TABLE account (balance INT, ${column.definitionSql})")
         connection.executeSql("INSERT INTO account (balance) VALUES (100)")
         val update = "UPDATE account SET balance = 70, ${column.setSql} WHERE ${column.whereSql}"
@@ -122,19 +122,19 @@ internal class FencingTest {
     }
 
     @Test
-    fun `generated SQL follows the dialect and parameter style`() {
+    fun `generated SQL follows the vendor and parameter style`() {
         for ((style, resource, token) in listOf(
             Triple(ParamStyle.QMARK, "?", "?"),
             Triple(ParamStyle.DOLLAR, "$1", "$2"),
             Triple(ParamStyle.NAMED, ":resource", ":fence"),
         )) {
-            val table = FencingTable("f", Dialect.SQLITE, style)
+            val table = FencingTable("f", Vendor.SQLITE, style)
             assertContains(table.validateSql.single(), "VALUES ($resource, $token)")
             assertEquals("DELETE FROM f WHERE resource = $resource", table.removeSql)
         }
-        assertEquals(2, FencingTable("f", Dialect.MYSQL).validateSql.size)
-        assertContains("${FencingTable("f", Dialect.SQLITE)}", "<FencingTable: CREATE TABLE IF NOT EXISTS f ")
-        assertEquals("fence <= $3", FencingColumn("fence", Dialect.POSTGRESQL, "$3").whereSql)
+        assertEquals(2, FencingTable("f", Vendor.MYSQL).validateSql.size)
+        assertContains("${FencingTable("f", Vendor.SQLITE)}", "<FencingTable: CREATE TABLE IF NOT EXISTS f ")
+        assertEquals("fence <= $3", FencingColumn("fence", Vendor.POSTGRESQL, "$3").whereSql)
     }
 
     @Test
@@ -160,8 +160,8 @@ internal class FencingTest {
     @Test
     fun `invalid input is rejected`() {
         for (call in listOf<() -> Any>(
-            { FencingTable("a; DROP TABLE b", Dialect.SQLITE) },
-            { FencingColumn("a b", Dialect.MYSQL) },
+            { FencingTable("a; DROP TABLE b", Vendor.SQLITE) },
+            { FencingColumn("a b", Vendor.MYSQL) },
             { HttpFencing.parse("7") },
             { HttpFencing.parse("9007199254740992; lock=a") },
             { HttpFencing.parse("0; lock=a") },
@@ -209,9 +209,9 @@ internal class FencingTest {
 }
 
 /** A database server for the tests (testkit/src/bin/deployment.rs). */
-internal enum class Database(val dialect: Dialect, private val options: String) {
-    POSTGRESQL(Dialect.POSTGRESQL, ""),
-    MARIADB(Dialect.MYSQL, "?sslMode=disable");
+internal enum class Database(val vendor: Vendor, private val options: String) {
+    POSTGRESQL(Vendor.POSTGRESQL, ""),
+    MARIADB(Vendor.MYSQL, "?sslMode=disable");
 
     /** The server that all tests share. It exits when its stdin is closed, and therefore with this JVM. */
     private val server: Result<URI> by lazy { runCatching { start() } }

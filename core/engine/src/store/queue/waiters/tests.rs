@@ -32,19 +32,22 @@ fn register(registry: &WaiterRegistry) -> WaiterGuard<'_> {
     registry.register(&request, &Wait::until(BootTime::NEVER))
 }
 
-/// Returns the turn of a waiter that was seen in the queue `age` ago, and when that was.
-fn turn_after(age: Duration, events: impl FnOnce(&WaiterRegistry)) -> (Option<Turn>, BootTime) {
+/// Returns the outcome of a waiter that was seen in the queue `age` ago, and when that was.
+fn outcome_after(
+    age: Duration,
+    events: impl FnOnce(&WaiterRegistry),
+) -> (Option<WaitOutcome>, BootTime) {
     let registry = registry();
     let (waiter, sent) = (register(&registry), registry.env.now().before(age));
     registry.on_queued(WAITER, sent, registry.env.now() + TTL);
     events(&registry);
-    (waiter.turn().now_or_never().flatten(), sent)
+    (waiter.outcome().now_or_never().flatten(), sent)
 }
 
 #[test]
 fn a_direct_grant_counts_from_the_last_request_that_found_the_waiter_queued() {
-    let (turn, sent) = turn_after(TTL / 100, |registry| registry.on_grant(NOTICE));
-    let Some(Turn::Granted(grant)) = turn else { panic!("the notice was not a grant") };
+    let (outcome, sent) = outcome_after(TTL / 100, |registry| registry.on_grant(NOTICE));
+    let Some(WaitOutcome::Granted(grant)) = outcome else { panic!("the notice was not a grant") };
     assert_eq!((grant.fencing_token, grant.valid_until), (Some(7), lease_deadline(sent, TTL)));
 }
 
@@ -52,24 +55,27 @@ fn a_direct_grant_counts_from_the_last_request_that_found_the_waiter_queued() {
 fn a_provisional_or_old_grant_is_confirmed() {
     let provisional = HandOffNotice { provisional: true, ..NOTICE };
     for (age, notice) in [(Duration::ZERO, provisional), (TTL / 9, NOTICE)] {
-        assert!(matches!(turn_after(age, |it| it.on_grant(notice)).0, Some(Turn::Repeat)));
+        assert!(matches!(
+            outcome_after(age, |it| it.on_grant(notice)).0,
+            Some(WaitOutcome::Repeat)
+        ));
     }
 }
 
 /// The server hands the lock off and crashes, and its replica still has the waiter in the queue.
 #[test]
 fn a_notice_after_a_failover_is_confirmed() {
-    let (turn, _) = turn_after(Duration::ZERO, |registry| {
+    let (outcome, _) = outcome_after(Duration::ZERO, |registry| {
         registry.on_failover();
         registry.on_grant(NOTICE);
     });
-    assert!(matches!(turn, Some(Turn::Repeat)));
+    assert!(matches!(outcome, Some(WaitOutcome::Repeat)));
 }
 
 #[test]
 fn a_notice_for_another_attempt_is_ignored() {
     let other = HandOffNotice { attempt_id: AttemptId::from_bytes([3; 16]), ..NOTICE };
-    assert!(turn_after(Duration::ZERO, |registry| registry.on_grant(other)).0.is_none());
+    assert!(outcome_after(Duration::ZERO, |registry| registry.on_grant(other)).0.is_none());
 }
 
 #[test]
@@ -78,5 +84,5 @@ fn a_notice_can_overtake_the_response() {
     let waiter = register(&registry);
     registry.on_grant(NOTICE);
     registry.on_queued(WAITER, registry.env.now(), registry.env.now() + TTL);
-    assert!(matches!(waiter.turn().now_or_never(), Some(Some(Turn::Granted(_)))));
+    assert!(matches!(waiter.outcome().now_or_never(), Some(Some(WaitOutcome::Granted(_)))));
 }

@@ -11,8 +11,8 @@ import leasehold.invalidInput
 import leasehold.requireUnicode
 import leasehold.rootHandle
 
-/** An SQL dialect. */
-public enum class Dialect {
+/** A kind of SQL database. */
+public enum class Vendor {
     /** SQLite 3.24 or later. */
     SQLITE,
 
@@ -38,7 +38,7 @@ public enum class ParamStyle {
 /**
  * A table with the highest fencing token of each resource.
  *
- *     val tokens = FencingTable("fencing_tokens", Dialect.POSTGRESQL)
+ *     val tokens = FencingTable("fencing_tokens", Vendor.POSTGRESQL)
  *     connection.autoCommit = false
  *     tokens.validate(connection, "account:42", lease.fencingToken)
  *     connection.createStatement().use { it.executeUpdate("UPDATE account SET …") }
@@ -48,16 +48,16 @@ public enum class ParamStyle {
  * at any isolation level. With a driver other than JDBC, choose its [ParamStyle] and run the statements yourself.
  *
  * @param name the table's name.
- * @param dialect the database.
+ * @param vendor the database.
  * @param style the driver's placeholders. The default is that of JDBC.
  * @throws InvalidInputException if the name is not an SQL identifier.
  */
 public class FencingTable @JvmOverloads constructor(
     name: String,
-    dialect: Dialect,
+    vendor: Vendor,
     private val style: ParamStyle = ParamStyle.QMARK,
 ) {
-    private val sql = rootHandle.callLocal(Protocol.fencingTableSql(dialect.name.lowercase(), name, style.name.lowercase()))
+    private val sql = rootHandle.callLocal(Protocol.fencingTableSql(vendor.name.lowercase(), name, style.name.lowercase()))
 
     /** The statement that creates the table unless it exists. */
     public val createSql: String get() = sql.create
@@ -121,13 +121,13 @@ public class FencingTable @JvmOverloads constructor(
 /**
  * SQL fragments for a row that stores its own fencing token. [placeholder] stands for the token; bind it twice if it is `?`.
  *
- *     val token = FencingColumn("fencing_token", Dialect.POSTGRESQL)
+ *     val token = FencingColumn("fencing_token", Vendor.POSTGRESQL)
  *     val update = "UPDATE account SET balance = ?, ${token.setSql} WHERE id = ? AND ${token.whereSql}"
  *
  * If the update changes no row, the token is stale or the row does not exist.
  */
-public class FencingColumn @JvmOverloads constructor(name: String, dialect: Dialect, placeholder: String = "?") {
-    private val sql = rootHandle.callLocal(Protocol.fencingColumnSql(dialect.name.lowercase(), name, placeholder))
+public class FencingColumn @JvmOverloads constructor(name: String, vendor: Vendor, placeholder: String = "?") {
+    private val sql = rootHandle.callLocal(Protocol.fencingColumnSql(vendor.name.lowercase(), name, placeholder))
 
     /**
      * The fragment for `CREATE TABLE`. On MySQL it adds a write counter, because an update that repeats the same values

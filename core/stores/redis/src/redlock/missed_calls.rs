@@ -25,13 +25,13 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The calls that one node has missed, oldest first.
 #[derive(Default)]
-pub(super) struct Backlog {
+pub(super) struct MissedCalls {
     calls: VecDeque<Arc<Call>>,
     has_task: bool,
 }
 
-impl Backlog {
-    /// Adds a call unless the backlog is full, and returns whether a task must be started.
+impl MissedCalls {
+    /// Adds a call unless there are too many, and returns whether a task must be started.
     fn push(&mut self, call: &Arc<Call>) -> bool {
         if self.calls.len() < MAX_CALLS {
             self.calls.push_back(Arc::clone(call));
@@ -51,17 +51,17 @@ impl Nodes {
     pub(super) async fn deliver(self: &Arc<Self>, index: usize, call: &Arc<Call>) -> Result<Reply> {
         let response = self.call(index, call).await;
         let is_missed = call.repeat_until.is_some() && response.as_ref().is_err_and(is_temporary);
-        if is_missed && lock(self.backlog(index)).push(call) {
+        if is_missed && lock(self.missed_calls(index)).push(call) {
             self.env.spawn(Box::pin(Arc::clone(self).repeat_missed(index)));
         }
         response
     }
 
     /// Sends all missed calls for the last time.
-    pub(super) async fn flush_backlogs(&self) {
+    pub(super) async fn flush_missed_calls(&self) {
         let flushes = join_all((0..self.count()).map(|index| self.flush(index)));
         timeout_at(&self.env, self.env.now() + CLOSE_TIMEOUT, flushes).await;
-        (0..self.count()).for_each(|index| lock(self.backlog(index)).calls.clear());
+        (0..self.count()).for_each(|index| lock(self.missed_calls(index)).calls.clear());
     }
 
     async fn repeat_missed(self: Arc<Self>, index: usize) {
@@ -69,9 +69,9 @@ impl Nodes {
         loop {
             self.env.sleep_until(backoff.next(&self.env)).await;
             self.flush(index).await;
-            let mut backlog = lock(self.backlog(index));
-            if backlog.calls.is_empty() {
-                backlog.has_task = false;
+            let mut missed = lock(self.missed_calls(index));
+            if missed.calls.is_empty() {
+                missed.has_task = false;
                 return;
             }
         }
@@ -79,13 +79,13 @@ impl Nodes {
 
     /// Sends a node's missed calls until one fails.
     async fn flush(&self, index: usize) {
-        let front = || lock(self.backlog(index)).front(self.env.now());
+        let front = || lock(self.missed_calls(index)).front(self.env.now());
         while let Some(call) = front() {
             if self.call(index, &call).await.is_err_and(|error| is_temporary(&error)) {
                 return;
             }
             // Another flush may have removed it.
-            lock(self.backlog(index)).calls.pop_front_if(|first| Arc::ptr_eq(first, &call));
+            lock(self.missed_calls(index)).calls.pop_front_if(|first| Arc::ptr_eq(first, &call));
         }
     }
 }

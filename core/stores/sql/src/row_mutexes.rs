@@ -1,6 +1,6 @@
-//! Lets a client's requests take turns on each lock's row.
+//! A mutex in the client for each lock's row.
 //!
-//! They would wait for each other in the database anyway, and there each would occupy a connection. A
+//! Its requests would wait for each other in the database anyway, and there each would occupy a connection. A
 //! row that stays locked thus takes one connection per urgency, whatever is asked of it.
 
 use std::collections::HashMap;
@@ -15,7 +15,7 @@ const MIN_SWEEP_LEN: usize = 64;
 
 /// The rows that the requests of one urgency use or wait for.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<State>);
+pub(super) struct RowMutexes(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -23,14 +23,14 @@ struct State {
     sweep_at: usize,
 }
 
-impl Turns {
-    /// Waits for the turn on each of `names`. They must be sorted and distinct, which avoids deadlocks.
-    pub(super) async fn take(&self, names: &[Name]) -> Vec<OwnedMutexGuard<()>> {
-        let mut turns = Vec::with_capacity(names.len());
+impl RowMutexes {
+    /// Locks the mutex of each of `names`. They must be sorted and distinct, which avoids deadlocks.
+    pub(super) async fn lock(&self, names: &[Name]) -> Vec<OwnedMutexGuard<()>> {
+        let mut guards = Vec::with_capacity(names.len());
         for name in names {
-            turns.push(self.row(name).lock_owned().await);
+            guards.push(self.row(name).lock_owned().await);
         }
-        turns
+        guards
     }
 
     fn row(&self, name: &Name) -> Arc<AsyncMutex<()>> {

@@ -1,4 +1,4 @@
-//! The SQL dialect, which depends on the database, and the placeholder style, which depends on the
+//! The kind of database, and the placeholder style, which depends on the
 //! driver.
 
 use std::fmt;
@@ -6,10 +6,10 @@ use std::str::FromStr;
 
 use crate::{Error, Result};
 
-/// A SQL dialect.
+/// A kind of SQL database.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
-pub enum Dialect {
+pub enum Vendor {
     /// SQLite, 3.24 or later.
     Sqlite,
     /// PostgreSQL and compatible databases.
@@ -19,8 +19,8 @@ pub enum Dialect {
     Mysql,
 }
 
-impl Dialect {
-    /// All dialects.
+impl Vendor {
+    /// All vendors.
     pub const ALL: &[Self] = &[Self::Sqlite, Self::Postgres, Self::Mysql];
 
     /// `sqlite`, `postgresql` or `mysql`.
@@ -43,19 +43,19 @@ impl Dialect {
     }
 }
 
-impl fmt::Display for Dialect {
+impl fmt::Display for Vendor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl FromStr for Dialect {
+impl FromStr for Vendor {
     type Err = Error;
 
     /// Parses a [`name`](Self::name), or `mariadb`.
     fn from_str(name: &str) -> Result<Self> {
         let name = if name == "mariadb" { "mysql" } else { name };
-        find_by_name("SQL dialect", name, Self::ALL, Self::name)
+        find_by_name("database vendor", name, Self::ALL, Self::name)
     }
 }
 
