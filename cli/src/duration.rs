@@ -4,7 +4,8 @@ use std::time::Duration;
 
 /// Formats `duration` for a table, using at most two units.
 pub(crate) fn format_duration(duration: Duration) -> String {
-    let (seconds, millis) = (duration.as_secs(), duration.subsec_millis());
+    let seconds = duration.as_secs();
+    let millis = duration.subsec_millis();
     match seconds {
         // The remaining ttl of a lock that never expires.
         u64::MAX => "forever".to_owned(),

@@ -65,8 +65,8 @@ pub(crate) fn format_details(info: &LockInfo, store: &str, now: SystemTime) -> S
             }
             add_line("token", &format_token(holder.fencing_token));
             let state = if holder.provisional { " (provisional)" } else { "" };
-            let (remaining, store_ttl) =
-                (format_duration(holder.remaining_ttl), format_duration(holder.store_ttl));
+            let remaining = format_duration(holder.remaining_ttl);
+            let store_ttl = format_duration(holder.store_ttl);
             add_line(
                 "lease",
                 &format!("{remaining} remaining, expires in the store in {store_ttl}{state}"),

@@ -25,10 +25,8 @@ impl Redis {
             Self { process: command.spawn()?, url: format!("redis://127.0.0.1:{port}") };
         let log = server.process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let mut lines = BufReader::new(log).lines().map_while(Result::ok);
-        match lines.any(|line| line.contains("Ready to accept connections")) {
-            true => Ok(server),
-            false => Err(io::Error::other("it exited during start-up")),
-        }
+        let is_ready = lines.any(|line| line.contains("Ready to accept connections"));
+        if is_ready { Ok(server) } else { Err(io::Error::other("it exited during start-up")) }
     }
 }
 

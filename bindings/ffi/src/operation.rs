@@ -175,7 +175,8 @@ impl Operation {
         let mut state = lock(&self.shared.state);
         if let Some(Ok(Output::Lease(lease))) = &state.result {
             // Released explicitly, because a traceback or a finalizer queue may keep a handle alive.
-            let (lease, taken) = (lease.clone(), state.taken);
+            let lease = lease.clone();
+            let taken = state.taken;
             state.result = Some(Err(cancelled()));
             drop(state);
             lease.abandon(taken);

@@ -45,18 +45,21 @@ private fun toDuration(seconds: Double): Duration =
 
 pub(crate) fn records(model: &Model) -> String {
     let record = |record: &Definition| {
-        let (name, comment) = (&record.name, block_comment("", &record.doc));
+        let name = &record.name;
+        let comment = block_comment("", &record.doc);
         let visibility = if record.is_internal { "internal" } else { "public" };
         let fields = join(&record.fields, "", |Field { name, doc, of }| {
-            let field = match record.is_enum {
-                true => name.to_shouty_snake_case(),
-                false => format!("val {}: {}", name.to_lower_camel_case(), type_name(of)),
+            let field = if record.is_enum {
+                name.to_shouty_snake_case()
+            } else {
+                format!("val {}: {}", name.to_lower_camel_case(), type_name(of))
             };
             format!("{}    {field},\n", block_comment("    ", doc))
         });
-        let class = match record.is_enum {
-            true => format!("enum class {name} {{\n{fields}}}"),
-            false => format!("data class {name}(\n{fields}){}", equality(record)),
+        let class = if record.is_enum {
+            format!("enum class {name} {{\n{fields}}}")
+        } else {
+            format!("data class {name}(\n{fields}){}", equality(record))
         };
         format!("\n{comment}{visibility} {class}\n")
     };
@@ -93,7 +96,8 @@ pub(crate) fn protocol(model: &Model) -> String {
 }
 
 fn input(input: &Definition) -> String {
-    let (name, comment) = (&input.name, block_comment("", &input.doc));
+    let name = &input.name;
+    let comment = block_comment("", &input.doc);
     if input.is_enum {
         let variants = join(&input.fields, ", ", |variant| variant.name.to_shouty_snake_case());
         return format!(
@@ -164,9 +168,10 @@ fn decoder(record: &Definition) -> String {
     let fields = join(&record.fields, "", |Field { name, of, .. }| {
         format!("    {},\n", decode(of, &format!("v.field(\"{name}\")")))
     });
-    let value = match record.is_enum {
-        true => format!("{name}.valueOf((v as String).uppercase())"),
-        false => format!("{name}(\n{fields})"),
+    let value = if record.is_enum {
+        format!("{name}.valueOf((v as String).uppercase())")
+    } else {
+        format!("{name}(\n{fields})")
     };
     format!("\nprivate fun ByteArray.to{name}(v: Any?): {name} = {value}\n")
 }

@@ -13,7 +13,8 @@ use model::Model;
 const NOTICE: &str = "Generated from bindings/ffi/src/features by `make stubs`. Do not edit.";
 
 fn files() -> [(PathBuf, String); 8] {
-    let (model, root) = (Model::collect(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    let model = Model::collect();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     [
         ("python/python/leasehold/records.py", python::records(&model)),
         ("python/python/leasehold/_protocol.py", python::protocol(&model)),

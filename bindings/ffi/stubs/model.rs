@@ -71,7 +71,8 @@ impl Model {
             let named = all.filter(|(name, _)| matches!(Type::named(name), Type::Named(_)));
             named.map(|(name, schema)| Definition::parse(name, schema)).collect()
         };
-        let (inputs, records) = (definitions(&collector.inputs), definitions(&collector.records));
+        let inputs = definitions(&collector.inputs);
+        let records = definitions(&collector.records);
         let model = Self { messages: collector.messages, inputs, records };
         for input in &model.inputs {
             let name = &input.name;
@@ -140,7 +141,8 @@ impl Definition {
         let required = schema["required"].as_array().cloned().unwrap_or_default();
         let position = |field: &Field| required.iter().position(|it| *it == field.name);
         fields.sort_by_key(|field| position(field).unwrap_or(usize::MAX));
-        let (doc, is_internal) = (text(&schema["description"]), schema["internal"] == true);
+        let doc = text(&schema["description"]);
+        let is_internal = schema["internal"] == true;
         Self { name: name.to_owned(), doc, is_internal, is_enum, fields }
     }
 }

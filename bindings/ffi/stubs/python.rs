@@ -108,14 +108,16 @@ pub(crate) fn records(model: &Model) -> String {
         let Definition { name, doc, .. } = record;
         let fields = join(&record.fields, "", |Field { name, doc, of }| {
             let comment = join(doc.lines(), "", |line| format!("    #: {line}\n"));
-            match record.is_enum {
-                true => format!("{comment}    {} = \"{name}\"\n", name.to_shouty_snake_case()),
-                false => format!("{comment}    {name}: {}\n", output_type(of, "")),
+            if record.is_enum {
+                format!("{comment}    {} = \"{name}\"\n", name.to_shouty_snake_case())
+            } else {
+                format!("{comment}    {name}: {}\n", output_type(of, ""))
             }
         });
-        let head = match record.is_enum {
-            true => format!("class {name}(StrEnum)"),
-            false => format!("@dataclass(frozen=True, slots=True)\nclass {name}"),
+        let head = if record.is_enum {
+            format!("class {name}(StrEnum)")
+        } else {
+            format!("@dataclass(frozen=True, slots=True)\nclass {name}")
         };
         format!("\n\n{head}:\n{}\n{fields}{}", docstring(doc), bool_method(name))
     };
@@ -136,9 +138,12 @@ fn input(input: &Definition) -> String {
         let values = join(fields, " | ", |variant| format!("Literal[\"{}\"]", variant.name));
         return format!("\n\n{name}: TypeAlias = {values}\n");
     }
-    let fields = join(fields, "", |Field { name, of, .. }| match of.is_optional() {
-        true => format!("    {name}: NotRequired[{}]\n", input_type(of)),
-        false => format!("    {name}: {}\n", input_type(of)),
+    let fields = join(fields, "", |Field { name, of, .. }| {
+        if of.is_optional() {
+            format!("    {name}: NotRequired[{}]\n", input_type(of))
+        } else {
+            format!("    {name}: {}\n", input_type(of))
+        }
     });
     format!("\n\nclass {name}(TypedDict):\n{}\n{fields}", docstring(doc))
 }
@@ -163,7 +168,8 @@ fn message(Message { kind, input, output }: &Message) -> String {
         )
     });
     let data = input.bytes().map(|field| format!(", {}", field.name)).unwrap_or_default();
-    let (function, doc) = (name.to_snake_case(), docstring(doc));
+    let function = name.to_snake_case();
+    let doc = docstring(doc);
     format!(
         "\n\ndef {function}({parameters}) -> {kind}{result}:\n\
          {doc}    return {kind}(\"{name}\", {{{values}}}{convert}{data})\n"
@@ -171,10 +177,12 @@ fn message(Message { kind, input, output }: &Message) -> String {
 }
 
 fn decoder(record: &Definition) -> String {
-    let (name, function) = (&record.name, record.name.to_snake_case());
-    let arguments = match record.is_enum {
-        true => "v".to_owned(),
-        false => join(&record.fields, ", ", |it| decode(&it.of, &format!("v[\"{}\"]", it.name))),
+    let name = &record.name;
+    let function = record.name.to_snake_case();
+    let arguments = if record.is_enum {
+        "v".to_owned()
+    } else {
+        join(&record.fields, ", ", |it| decode(&it.of, &format!("v[\"{}\"]", it.name)))
     };
     format!(
         "\n\ndef _{function}(v: Any, b: bytes) -> records.{name}:\n    return records.{name}({arguments})\n"

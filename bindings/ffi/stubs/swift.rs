@@ -12,10 +12,8 @@ pub(crate) fn records(model: &Model) -> String {
     let record = |record: &Definition| {
         let is_public = !record.is_internal || ALSO_PUBLIC.contains(&record.name.as_str());
         let access = if is_public { "public " } else { "" };
-        let protocols = match record.is_enum {
-            true => "String, Sendable, CaseIterable",
-            false => "Sendable, Hashable",
-        };
+        let protocols =
+            if record.is_enum { "String, Sendable, CaseIterable" } else { "Sendable, Hashable" };
         declaration(record, access, protocols, "let", "")
     };
     format!("// {NOTICE}\n\nimport Foundation\n{}", join(&model.records, "", record))
@@ -40,14 +38,16 @@ fn declaration(
     members: &str,
 ) -> String {
     let fields = join(&definition.fields, "", |Field { name, doc, of }| {
-        let field = match definition.is_enum {
-            true => format!("case {} = \"{name}\"", member(name)),
-            false => format!("{access}{binding} {}: {}", member(name), type_name(of)),
+        let field = if definition.is_enum {
+            format!("case {} = \"{name}\"", member(name))
+        } else {
+            format!("{access}{binding} {}: {}", member(name), type_name(of))
         };
         format!("{}    {field}\n", comment("    ", doc))
     });
     let keyword = if definition.is_enum { "enum" } else { "struct" };
-    let (name, comment) = (acronyms(&definition.name), comment("", &definition.doc));
+    let name = acronyms(&definition.name);
+    let comment = comment("", &definition.doc);
     format!("\n{comment}{access}{keyword} {name}: {protocols} {{\n{fields}{members}}}\n")
 }
 

@@ -44,17 +44,20 @@ pub(crate) fn protocol(model: &Model) -> String {
 }
 
 fn definition(definition: &Definition, declare: impl Fn(&Field) -> String) -> String {
-    let (name, comment) = (&definition.name, block_comment("", &definition.doc));
+    let name = &definition.name;
+    let comment = block_comment("", &definition.doc);
     let fields = join(&definition.fields, "\n", |field| {
         let comment = block_comment("  ", &field.doc);
-        match definition.is_enum {
-            true => format!("{comment}  | \"{}\"", field.name),
-            false => format!("{comment}  readonly {};", declare(field)),
+        if definition.is_enum {
+            format!("{comment}  | \"{}\"", field.name)
+        } else {
+            format!("{comment}  readonly {};", declare(field))
         }
     });
-    match definition.is_enum {
-        true => format!("\n{comment}export type {name} =\n{fields};\n"),
-        false => format!("\n{comment}export interface {name} {{\n{fields}\n}}\n"),
+    if definition.is_enum {
+        format!("\n{comment}export type {name} =\n{fields};\n")
+    } else {
+        format!("\n{comment}export interface {name} {{\n{fields}\n}}\n")
     }
 }
 
@@ -85,7 +88,8 @@ fn message(Message { kind, input, output }: &Message) -> String {
         let convert = format!(", convert: (v, _bytes) => {}", decode(of, "v"));
         (format!("<{}>", type_name(of, "records.")), convert)
     });
-    let (function, comment) = (name.to_lower_camel_case(), block_comment("", doc));
+    let function = name.to_lower_camel_case();
+    let comment = block_comment("", doc);
     format!(
         "\n{comment}export function {function}({parameter}): {kind}{result} {{\n  \
          return {{ kind: \"{kind}\", name: \"{name}\", {payload}{convert} }};\n}}\n"

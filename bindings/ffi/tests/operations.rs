@@ -139,7 +139,8 @@ fn only_waits_are_cancellable() {
 
 #[test]
 fn completions_and_losses_reach_the_queue_once() {
-    let (client, queue) = (client(), CompletionQueue::new().unwrap());
+    let client = client();
+    let queue = CompletionQueue::new().unwrap();
     let first = acquire(&client, "a");
     assert!(!first.notify(&queue, 0), "it has finished");
     let waiters: Vec<_> = (0..50).map(|_| acquire(&client, "a")).collect();

@@ -54,7 +54,8 @@ impl ProcessTree {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let mut info = JOBOBJECT_BASIC_ACCOUNTING_INFORMATION::default();
-        let (class, size) = (JobObjectBasicAccountingInformation, size_of_val(&info) as u32);
+        let class = JobObjectBasicAccountingInformation;
+        let size = size_of_val(&info) as u32;
         // SAFETY: the buffer has the type and size that the class requires.
         let status = unsafe {
             QueryInformationJobObject(
@@ -77,7 +78,8 @@ impl ProcessTree {
     fn set_limits(&self, flags: u32) -> io::Result<()> {
         let mut info = JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
         info.BasicLimitInformation.LimitFlags = flags;
-        let (class, size) = (JobObjectExtendedLimitInformation, size_of_val(&info) as u32);
+        let class = JobObjectExtendedLimitInformation;
+        let size = size_of_val(&info) as u32;
         // SAFETY: the buffer has the type and size that the class requires.
         check(unsafe {
             SetInformationJobObject(self.handle(), class, from_ref(&info).cast(), size)

@@ -121,7 +121,8 @@ impl<'r> Plan<'r> {
         if self.shards > 1 {
             sections.push(format!("[shards]\nmain = {names:?}\n"));
         }
-        let (kind, ttl) = (self.kind.as_str(), self.ttl_seconds());
+        let kind = self.kind.as_str();
+        let ttl = self.ttl_seconds();
         let mut defaults =
             format!("[defaults]\nstore = \"main\"\nkind = \"{kind}\"\nttl = \"{ttl}s\"\n");
         if self.kind == LockType::Semaphore {
@@ -153,9 +154,10 @@ impl<'r> Plan<'r> {
                 format!("etcd://{}?prefix=locks/{tls}", hosts("etcd"))
             }
             Store::Redis => {
-                let location = match self.failover {
-                    true => format!("+sentinel://locks@{}/{name}", hosts("sentinel")),
-                    false => format!("://locks@{name}-redis"),
+                let location = if self.failover {
+                    format!("+sentinel://locks@{}/{name}", hosts("sentinel"))
+                } else {
+                    format!("://locks@{name}-redis")
                 };
                 let wait = if self.waits_for_replica() { "&wait_replicas=1" } else { "" };
                 format!("redis{}{location}?prefix=locks:&{PASSWORD}{wait}", if_tls("s"))

@@ -80,7 +80,8 @@ fn servers(plan: &Plan<'_>) -> Recommendation {
 }
 
 pub(super) fn deployment(plan: &Plan<'_>) -> Vec<Recommendation> {
-    let (needs, redis) = (plan.needs, plan.store == Store::Redis);
+    let needs = plan.needs;
+    let redis = plan.store == Store::Redis;
     let strong = needs.consistency == Consistency::Strong;
     let shards = (plan.shards > 1).then(|| {
         because(

@@ -27,9 +27,10 @@ pub(crate) fn execute(args: &ReshardArgs) -> Result<Exit, Failure> {
     let manager = Manager::with_options(config, store::client_options(None)?)?;
     let changed = leasehold::block_on(manager.reshard(args.force))?;
     let names: Vec<String> = changed.iter().map(|name| output::quote(name)).collect();
-    let report = match names.is_empty() {
-        true => "the shard lists are up to date\n".to_owned(),
-        false => format!("updated the shard list in {}\n", names.join(", ")),
+    let report = if names.is_empty() {
+        "the shard lists are up to date\n".to_owned()
+    } else {
+        format!("updated the shard list in {}\n", names.join(", "))
     };
     output::write_stdout(report.as_bytes())?;
     Ok(Exit::Code(0))

@@ -46,7 +46,8 @@ impl Access {
     /// # Errors
     /// Fails if a token is weak, or if other hosts could read without one.
     pub(crate) fn from_env(address: SocketAddr, hosts: Vec<String>) -> Result<Self, Failure> {
-        let (read_token, write_token) = (token(READ_TOKEN)?, token(WRITE_TOKEN)?);
+        let read_token = token(READ_TOKEN)?;
+        let write_token = token(WRITE_TOKEN)?;
         let invalid_host =
             hosts.iter().find(|host| host.is_empty() || host.contains([':', '/', '*']));
         let problem = if read_token.is_none() && !address.ip().to_canonical().is_loopback() {
@@ -112,7 +113,8 @@ pub(super) async fn require_read(
     request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    let (Access { read_token, write_token, .. }, headers) = (&app.access, request.headers());
+    let Access { read_token, write_token, .. } = &app.access;
+    let headers = request.headers();
     check_origin(headers)?;
     if read_token.is_some() && !read_token.iter().chain(write_token).any(|it| bears(headers, it)) {
         return Err(unauthenticated("the token is missing or wrong"));

@@ -68,7 +68,8 @@ fn process(client: &ClientInfo) -> Option<Process<'_>> {
 
 /// Returns whether `holder` waits for `waiter`, directly or through other processes.
 fn is_in_cycle<'s>((waiter, holder): Edge<'s>, edges: &[Edge<'s>]) -> bool {
-    let (mut reached, mut pending) = (HashSet::from([holder]), vec![holder]);
+    let mut reached = HashSet::from([holder]);
+    let mut pending = vec![holder];
     while let Some(process) = pending.pop() {
         let blockers = edges.iter().filter(|edge| edge.0 == process).map(|edge| edge.1);
         pending.extend(blockers.filter(|blocker| reached.insert(*blocker)));

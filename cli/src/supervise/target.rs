@@ -149,7 +149,8 @@ async fn acquire(
     config: &RunConfig,
     retry_forever: bool,
 ) -> leasehold::Result<(Acquired, BootTime)> {
-    let (ttl, limit) = (config.options.ttl, config.options.max_hold.unwrap_or(config.options.ttl));
+    let ttl = config.options.ttl;
+    let limit = config.options.max_hold.unwrap_or(config.options.ttl);
     let deadline = match config.options.wait {
         WaitTimeout::Unbounded => BootTime::NEVER,
         WaitTimeout::After(limit) => BootClock.now() + limit,

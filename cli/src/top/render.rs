@@ -101,9 +101,10 @@ fn lock_table(view: &View, locks: &[&LockState], selected: usize, is_wide: bool)
     let columns = if is_wide { 7 } else { 5 };
     let rows = locks.iter().enumerate().map(|(index, lock)| {
         let cells = cells(lock).into_iter().take(columns);
-        match index == selected {
-            true => Row::new(cells.map(|cell| cell.style(Style::new()))).reversed(),
-            false => Row::new(cells),
+        if index == selected {
+            Row::new(cells.map(|cell| cell.style(Style::new()))).reversed()
+        } else {
+            Row::new(cells)
         }
     });
     Table::new(rows, widths.into_iter().take(columns))
@@ -118,7 +119,8 @@ fn cells(lock: &LockState) -> [Line<'static>; 7] {
     let Some(holder) = lock.holders.first() else {
         return [name, "-".into(), "".into(), "".into(), waiters, "".into(), "".into()];
     };
-    let (client, remaining) = (&holder.info.client_info, holder.info.remaining_ttl);
+    let client = &holder.info.client_info;
+    let remaining = holder.info.remaining_ttl;
     let others = match lock.holder_count {
         0 | 1 => String::new(),
         count => format!(" +{}", count - 1),
@@ -150,7 +152,8 @@ fn draw_details(frame: &mut Frame<'_>, area: Rect, lock: &LockState) {
         .title(title.bold().not_dim())
         .title(Line::from(counts).right_aligned());
     let row = |role: Span<'static>, client: &ClientInfo, time: Duration, detail: String| {
-        let (name, note) = (client_name(client), escape(&client.note));
+        let name = client_name(client);
+        let note = escape(&client.note);
         Row::new([role.into(), name.into(), duration(time), Line::from(detail).dim(), note.into()])
     };
     // Leave room for the queue if there are many holders.
@@ -160,7 +163,8 @@ fn draw_details(frame: &mut Frame<'_>, area: Rect, lock: &LockState) {
         row("holder".green(), &it.info.client_info, it.held_for, token)
     });
     let waiters = lock.waiters.iter().zip(1..).map(|(it, position)| {
-        let (role, mode) = (format!("waiter {position}"), mode_name(it.info.mode));
+        let role = format!("waiter {position}");
+        let mode = mode_name(it.info.mode);
         row(role.yellow(), &it.info.client_info, it.waiting_for, mode.to_owned())
     });
     let widths = [Length(9), Fill(1), Length(8), Length(22), Fill(1)];

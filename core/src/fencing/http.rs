@@ -52,8 +52,8 @@ pub fn parse_header(value: &str) -> Result<(Name, u64)> {
         ))
     };
     let (fencing_token, lock) = value.split_once(';').ok_or_else(invalid)?;
-    let (fencing_token, lock) =
-        (fencing_token.trim(), lock.trim().strip_prefix("lock=").ok_or_else(invalid)?);
+    let fencing_token = fencing_token.trim();
+    let lock = lock.trim().strip_prefix("lock=").ok_or_else(invalid)?;
     if fencing_token.is_empty() || !fencing_token.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(invalid());
     }

@@ -309,7 +309,8 @@ impl Config {
         let store = self.shards.get(store).and_then(|it| shard_of(it, name)).unwrap_or(store);
         let empty = LockConfig::default();
         let merged = rule.unwrap_or(&empty).or(&self.defaults);
-        let (kind, mut options) = (merged.kind.unwrap_or_default(), merged.options(base));
+        let kind = merged.kind.unwrap_or_default();
+        let mut options = merged.options(base);
         if kind != LockType::Exclusive {
             // `fair = false` in the defaults applies only to exclusive locks.
             options.fair = true;

@@ -114,7 +114,8 @@ impl Manager {
         config.validate(&options.defaults)?;
         options.retry = config.retry.policy(&options.retry);
         options.metrics = config.metrics.options(options.metrics);
-        let (base, monitor) = (options.defaults.clone(), options.new_monitor()?);
+        let base = options.defaults.clone();
+        let monitor = options.new_monitor()?;
         let clients = config.stores.iter().map(|(name, store)| {
             let url = crate::parse_url(&store.url)?;
             Ok((name.clone(), Client::with_monitor(url, options.clone(), Arc::clone(&monitor))?))
@@ -256,7 +257,8 @@ impl Manager {
     ) -> Result<Vec<StoreLockInfo>> {
         let Shared { config, base, .. } = &*self.shared;
         let client = self.verified(store).await?;
-        let (mut found, mut last) = (Vec::new(), after.cloned());
+        let mut found = Vec::new();
+        let mut last = after.cloned();
         while found.len() < limit as usize {
             let page = client.list(prefix, last.as_ref(), limit).await?;
             let Some(end) = page.last() else { break };
@@ -472,7 +474,8 @@ impl Manager {
         let Route { store, kind: configured, capacity, options } =
             self.shared.config.route(&name, &self.shared.base)?;
         if kind != configured {
-            let (requested, configured) = (kind.as_str(), configured.as_str());
+            let requested = kind.as_str();
+            let configured = configured.as_str();
             return Err(Error::invalid_input(format!(
                 "lock {name} is configured as {configured} but was requested as {requested}"
             )));

@@ -254,9 +254,12 @@ fn in_namespace(script: &str) -> Result<Result<Vec<String>, String>, Failed> {
     command.arg(format!("mount -t tmpfs -o size=256k none \"$DISK\" || exit 77\n{script}"));
     command.env("DISK", dir.path());
     command.env("HOLDER", binary("leasehold-testkit", "holder"));
-    let skip = |reason: String| match required("mount") {
-        true => Err(Failed::from(format!("REQUIRE names mount: {reason}"))),
-        false => Ok(Err(reason)),
+    let skip = |reason: String| {
+        if required("mount") {
+            Err(Failed::from(format!("REQUIRE names mount: {reason}")))
+        } else {
+            Ok(Err(reason))
+        }
     };
     if !cfg!(target_os = "linux") {
         return skip("mount namespaces require Linux".to_owned());

@@ -146,9 +146,10 @@ impl<'r> Fixture<'r> {
                     *responses = Some(found);
                 }
             }
-            match calls.iter().all(|(_, responses)| responses.is_some()) {
-                true => Poll::Ready(()),
-                false => Poll::Pending,
+            if calls.iter().all(|(_, responses)| responses.is_some()) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
             }
         }));
         calls.into_iter().filter_map(|(_, responses)| responses).map(expect_ok).collect()

@@ -132,7 +132,8 @@ impl Generator {
             10..12 => Op::Acquire(self.requests(0..4, 80), BatchMode::Independent),
             12..14 => Op::Acquire(self.requests(1..3, 0), BatchMode::Atomic),
             14..18 => {
-                let (attempt, ttl) = (self.attempt(), self.ttl());
+                let attempt = self.attempt();
+                let ttl = self.ttl();
                 Op::Renew { name: self.name(), attempt, mode: mode_for(self.mix, attempt, 50), ttl }
             }
             18..23 => {

@@ -36,7 +36,8 @@ impl SystemUnderTest for RulesSut {
         self.steps += 1;
         // Alternate between two notification channels, as the two clients of `StoreSut` do.
         let channel = (self.steps % 2) as u64 + 1;
-        let (locks, at) = (&mut self.locks, self.at);
+        let locks = &mut self.locks;
+        let at = self.at;
         let mut handoffs: Vec<HandOff> = Vec::new();
         match op {
             Op::Acquire(requests, batch_mode) => {
@@ -99,9 +100,11 @@ impl SystemUnderTest for RulesSut {
     }
 
     fn snapshot(&mut self, name: usize) -> LockSnapshot {
-        let (name, now) = (lock_name(name), self.at.now);
+        let name = lock_name(name);
+        let now = self.at.now;
         let (leases, queue) = self.locks.live_records(&name, now);
-        let (holder_count, waiter_count) = (leases.len() as u64, queue.len() as u64);
+        let holder_count = leases.len() as u64;
+        let waiter_count = queue.len() as u64;
         to_snapshot(&LockInfo::of(&name, now, (leases, holder_count), (queue, waiter_count)))
     }
 

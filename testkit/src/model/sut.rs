@@ -153,7 +153,9 @@ pub(super) fn heartbeat(name: usize, attempts: &[usize], waiter_ttl: Duration) -
         token_count: 1,
         backlog: 0,
     });
-    let (mode, ttl, lock_delay) = (LockMode::Exclusive, Duration::ZERO, Duration::ZERO);
+    let mode = LockMode::Exclusive;
+    let ttl = Duration::ZERO;
+    let lock_delay = Duration::ZERO;
     let request =
         |&attempt| acquire_request(&AcquireOp { name, attempt, mode, ttl, lock_delay, wait });
     Heartbeat { name: lock_name(name), waiters: attempts.iter().map(request).collect() }

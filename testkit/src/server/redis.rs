@@ -289,12 +289,11 @@ impl RedisServer {
         let mut command =
             Command::new(self.bin_dir.join(format!("{}-server", self.setup.kind.binary_prefix())));
         command.arg(&file).current_dir(self.dir.path());
-        let ready = match self.setup.sentinel {
-            true => {
-                command.arg("--sentinel");
-                "Sentinel ID is"
-            }
-            false => "Ready to accept connections",
+        let ready = if self.setup.sentinel {
+            command.arg("--sentinel");
+            "Sentinel ID is"
+        } else {
+            "Ready to accept connections"
         };
         let daemon = Daemon::start(command).map_err(|error| format!("{name}: {error}"))?;
         daemon.wait_for(ready)?;

@@ -107,8 +107,10 @@ struct AcquireAdaptive {
 
 impl Acquisition for AcquireAdaptive {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
-        let (env, history) = (leasehold::raw::default_env()?, history(&handle)?);
-        let (estimate, started) = (history.estimate(), env.now());
+        let env = leasehold::raw::default_env()?;
+        let history = history(&handle)?;
+        let estimate = history.estimate();
+        let started = env.now();
         let result =
             self.lock.resolve(&handle)?.ttl(estimate.ttl).wait(estimate.wait).acquire().await;
         let granted = env.now();

@@ -64,7 +64,8 @@ impl RetrySpec {
 impl ClientSpec {
     /// Returns the options, and `parent` with the objects that they refer to.
     pub(super) fn resolve(self, parent: &Handle) -> Result<(leasehold::ClientOptions, Handle)> {
-        let (mut options, mut handle) = (leasehold::ClientOptions::default(), parent.clone());
+        let mut options = leasehold::ClientOptions::default();
+        let mut handle = parent.clone();
         options.language = Some(self.language);
         options.deadlock_search_depth = self.deadlock_search_depth;
         if let Some(retry) = &self.retry {

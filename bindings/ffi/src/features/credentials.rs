@@ -54,7 +54,8 @@ impl CredentialsChannel {
     }
 
     fn request(&self) -> oneshot::Receiver<Result<Credentials>> {
-        let ((requests, changed), (sender, receiver)) = (&*self.state(), oneshot::channel());
+        let (requests, changed) = &*self.state();
+        let (sender, receiver) = oneshot::channel();
         let mut requests = lock(requests);
         if !self.closed.load(Ordering::SeqCst) {
             requests.pending.retain(|_, sender| !sender.is_closed());

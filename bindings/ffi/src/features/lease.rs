@@ -131,7 +131,9 @@ impl Request for DescribeLease {
     async fn run(self, handle: Handle) -> Result<LeaseDetails> {
         let lease = handle.get::<LeaseHandle>()?.single()?;
         let owner = lease.owner().map(|owner| format!("{:032x}", owner.id()));
-        let (mode, epoch, degraded) = (lease.mode().into(), lease.epoch(), lease.is_degraded());
+        let mode = lease.mode().into();
+        let epoch = lease.epoch();
+        let degraded = lease.is_degraded();
         Ok(LeaseDetails { mode, epoch, owner, degraded })
     }
 }

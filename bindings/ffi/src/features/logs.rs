@@ -59,7 +59,8 @@ impl Topic for Logs {
         // Each native module has its own copy of `tracing`, so this fails only if it was done before.
         let _ = tracing::subscriber::set_global_default(Forwarder);
         let Ok(subscribers) = SUBSCRIBERS.get_or_try_init(|| Ok::<_, Infallible>(Mutex::default()));
-        let (buffer, mut subscribers) = (Arc::new(EventBuffer::new()), lock(&subscribers));
+        let buffer = Arc::new(EventBuffer::new());
+        let mut subscribers = lock(&subscribers);
         subscribers.retain(|subscriber| subscriber.strong_count() > 0);
         subscribers.push(Arc::downgrade(&buffer));
         Ok(buffer)

@@ -69,7 +69,8 @@ impl Acquired for Each {
 
 impl Acquisition for TryAcquireEach {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
-        let (mut leases, mut results) = (Vec::new(), Vec::new());
+        let mut leases = Vec::new();
+        let mut results = Vec::new();
         for result in resolve(&self.locks, &handle)?.try_acquire_each().await? {
             let part = matches!(result, Ok(Some(_))).then_some(leases.len() as u32);
             results.push(EachResult { part, error: result.as_ref().err().map(Failure::from) });

@@ -38,7 +38,8 @@ struct OpenRateLimiter {
 
 impl Spec for OpenRateLimiter {
     fn open(self, parent: &Handle) -> Result<Handle> {
-        let (limit, window) = (permits("limit", self.limit)?, self.window.parse("window")?);
+        let limit = permits("limit", self.limit)?;
+        let window = self.window.parse("window")?;
         let mut limiter = parent.get::<Client>()?.rate_limiter(self.name, limit, window);
         if let Some(algorithm) = self.algorithm {
             limiter = limiter.algorithm(algorithm.parse()?);
@@ -98,8 +99,8 @@ impl Request for RateLimiterAcquire {
     const CANCELLABLE: bool = true;
 
     async fn run(self, handle: Handle) -> Result<RateDecision> {
-        let (weight, wait) =
-            (permits("weight", self.weight)?, optional("wait", self.wait.as_ref())?);
+        let weight = permits("weight", self.weight)?;
+        let wait = optional("wait", self.wait.as_ref())?;
         Ok(handle.get::<RateLimiter>()?.acquire(weight, wait).await?.into())
     }
 }

@@ -128,7 +128,8 @@ impl Request for Revoke {
     const CANCELLABLE: bool = true;
 
     async fn run(self, handle: Handle) -> Result<RequestReleaseResult> {
-        let ((name, options), new) = (self.request.resolve()?, RequestReleaseResult::new);
+        let (name, options) = self.request.resolve()?;
+        let new = RequestReleaseResult::new;
         Ok(match handle.get::<Manager>()?.revoke(&name, &options).await? {
             RevokeResult::NotHeld => new(RequestReleaseStatus::NotHeld, None),
             RevokeResult::Released { fencing_token, client_info, .. } => {

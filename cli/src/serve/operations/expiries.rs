@@ -71,10 +71,13 @@ impl Expiries {
                     let new = new.take(MAX_CONCURRENT - watches.len());
                     watches.extend(new.map(|lease| lease.watch(app)));
                 }
-                Some((lease, has_expired)) = watches.next() => match has_expired {
-                    true => self.record(app, lease),
-                    false => drop(known.remove(&lease.key())),
-                },
+                Some((lease, has_expired)) = watches.next() => {
+                    if has_expired {
+                        self.record(app, lease);
+                    } else {
+                        known.remove(&lease.key());
+                    }
+                }
             }
         }
     }

@@ -96,7 +96,8 @@ async fn next_snapshot(scans: &mut watch::Receiver<Arc<Snapshot>>) -> Arc<Snapsh
 
 /// `/api/policies`.
 pub(super) async fn get(State(app): State<Arc<App>>) -> Json<Value> {
-    let (config, operations) = (&app.monitor.manager.config().operations, app.operations.as_ref());
+    let config = &app.monitor.manager.config().operations;
+    let operations = app.operations.as_ref();
     let policies = config.prefix.iter().map(|(prefix, policy)| {
         let recommendation = operations
             .and_then(|it| it.expiries.recommendation(prefix, policy, app.monitor.env.now()));

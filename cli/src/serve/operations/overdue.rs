@@ -57,7 +57,8 @@ fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdu
     let holders = snapshot.locks.iter().flat_map(|it| it.holders.iter().map(move |one| (it, one)));
     holders.filter_map(|(lock, holder)| {
         let (_, policy) = config.policy(lock.name.as_str())?;
-        let (limit, info) = (policy.release_after?, &holder.info);
+        let limit = policy.release_after?;
+        let info = &holder.info;
         // An action must name exactly one lease. Readers share their fencing token with readers
         // that have just arrived, and other libraries' locks have none.
         let fencing_token = info.fencing_token.filter(|_| info.mode != LockMode::Shared)?;
@@ -84,9 +85,10 @@ fn may_be_held(app: &App, snapshot: &Snapshot, name: &Name, fencing_token: u64) 
 impl Overdue {
     /// Applies the policy. Returns the lease if that should be tried again.
     async fn handle(self, app: &App, audit: &AuditFile) -> Option<(Name, u64)> {
-        let result = match app.monitor.manager.config().operations.dry_run {
-            true => self.dry_run(app, audit).await,
-            false => self.release(app).await,
+        let result = if app.monitor.manager.config().operations.dry_run {
+            self.dry_run(app, audit).await
+        } else {
+            self.release(app).await
         };
         let error = result.err()?;
         let message = monitor::describe(&error);
@@ -101,11 +103,10 @@ impl Overdue {
     async fn release(&self, app: &App) -> leasehold::Result<()> {
         let request = RequestReleaseOptions::new(self.reason.clone(), self.policy.grace_period)
             .fencing_token(self.fencing_token);
-        match self.policy.force_release {
-            true => app.monitor.manager.revoke(self.name.as_str(), &request).await.map(drop),
-            false => {
-                app.monitor.manager.request_release(self.name.as_str(), &request).await.map(drop)
-            }
+        if self.policy.force_release {
+            app.monitor.manager.revoke(self.name.as_str(), &request).await.map(drop)
+        } else {
+            app.monitor.manager.request_release(self.name.as_str(), &request).await.map(drop)
         }
     }
 

@@ -26,8 +26,8 @@ pub(super) async fn drain_group(
 ) {
     let phase_timeout = lease.remaining().min(kill_after) / 2;
     for escalation in [Signal::TERM, Signal::KILL] {
-        let (deadline, mut poll_delay) =
-            (BootClock.now() + phase_timeout, Duration::from_millis(1));
+        let deadline = BootClock.now() + phase_timeout;
+        let mut poll_delay = Duration::from_millis(1);
         while lease.is_held() && BootClock.now() < deadline {
             if group_has_exited(group) {
                 return;
@@ -47,7 +47,8 @@ pub(super) async fn drain_group(
     }
     // After seeing another user's process, wait for the whole group. That process may start
     // children that run as the current user.
-    let (deadline, mut other_user) = (BootClock.now() + EXIT_TIMEOUT, false);
+    let deadline = BootClock.now() + EXIT_TIMEOUT;
+    let mut other_user = false;
     while lease.is_held() && !group_has_exited(group) && (other_user || BootClock.now() < deadline)
     {
         other_user |= belongs_to_other_user(group);

@@ -79,7 +79,8 @@ impl Process {
     /// call.
     pub(super) fn poll_event(&self) -> io::Result<Option<ChildEvent>> {
         let id = WaitId::Pid(self.group);
-        let (stopped, no_hang) = (WaitIdOptions::STOPPED, WaitIdOptions::NOHANG);
+        let stopped = WaitIdOptions::STOPPED;
+        let no_hang = WaitIdOptions::NOHANG;
         let peek_options = WaitIdOptions::EXITED | stopped | no_hang | WaitIdOptions::NOWAIT;
         let Some(status) = waitid(id.clone(), peek_options)? else { return Ok(None) };
         if !status.stopped() {

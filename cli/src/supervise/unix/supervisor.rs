@@ -30,7 +30,8 @@ pub(in crate::supervise) async fn run_program(
     acquired_at: BootTime,
     signals: &mut Signals,
 ) -> Result<RunOutcome, Failure> {
-    let (lease, tick) = (acquired.lease(), acquired.tick());
+    let lease = acquired.lease();
+    let tick = acquired.tick();
     let unstarted = Unstarted(lease);
     signals.listen_as_parent()?;
     child::adopt_orphans();
@@ -278,7 +279,8 @@ impl Supervisor<'_> {
         let mut loss =
             self.loss.take().filter(|_| self.killed || self.terminating || exited_on_sigterm);
         loss = loss.or_else(|| self.lease.lost_reason().map(|reason| describe_loss(reason).into()));
-        let (group, killed) = (self.process.group(), self.killed || !self.lease.is_held());
+        let group = self.process.group();
+        let killed = self.killed || !self.lease.is_held();
         let status = if (signaled || loss.is_some()) && !killed {
             let status = self.process.reap();
             if self.terminating {
@@ -308,7 +310,8 @@ impl Supervisor<'_> {
         if let (Some(tick), Ok(status)) = (self.tick, &status) {
             report(tick, *status, loss.as_deref()).await;
         }
-        let (mut detail, mut is_final) = ("the program was terminated", self.stop_requested);
+        let mut detail = "the program was terminated";
+        let mut is_final = self.stop_requested;
         if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &loss) {
             loss = Some(describe_loss(reason).to_owned());
             detail = "the program exited before the loss was detected";

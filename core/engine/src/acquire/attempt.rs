@@ -145,7 +145,8 @@ impl Attempt {
         }
         let mut first_acquire = None;
         if let Some(owner) = options.owner.filter(|_| *mode == LockMode::Exclusive) {
-            let (env, waits) = (&self.runtime.env, options.wait != WaitTimeout::NoWait);
+            let env = &self.runtime.env;
+            let waits = options.wait != WaitTimeout::NoWait;
             let until = if waits { deadline } else { env.now() };
             let accepts_degraded = options.on_unavailable == OnUnavailable::Local;
             match self.reentrancy.enter(env, name, owner, accepts_degraded, until).await {
@@ -230,9 +231,10 @@ impl Attempt {
         if let Some(call) = spec.call.as_ref().filter(|_| place.is_in_backlog()) {
             call.set_queued();
         }
-        match place.admitted(&self.runtime.env).await {
-            true => Ok(Some(place)),
-            false => Err(self.wait_expired(&spec.name)),
+        if place.admitted(&self.runtime.env).await {
+            Ok(Some(place))
+        } else {
+            Err(self.wait_expired(&spec.name))
         }
     }
 
@@ -334,7 +336,8 @@ impl Attempt {
 
     /// Builds a request with a new attempt id.
     pub(super) fn new_request(&self, spec: &LockSpec, token_count: u32) -> AcquireRequest {
-        let (env, options) = (&self.runtime.env, &*spec.options);
+        let env = &self.runtime.env;
+        let options = &*spec.options;
         let wait = (options.wait != WaitTimeout::NoWait).then_some(QueueOptions {
             waiter_ttl: WAITER_TTL,
             handoff_ttl: HANDOFF_TTL,

@@ -127,7 +127,8 @@ impl Backlogs {
         deadline: BootTime,
     ) -> Result<Place<'a>> {
         let LockSpec { name, mode, options, .. } = spec;
-        let (wait, owner) = (Wait::until(deadline), options.owner);
+        let wait = Wait::until(deadline);
+        let owner = options.owner;
         let caller =
             Arc::new(Caller { wait, owner, admitted: SetOnce::new(), sent: SetOnce::new() });
         let state = &mut *lock(&self.0);

@@ -138,7 +138,8 @@ pub(super) async fn acquire(
     deadline: BootTime,
 ) -> Result<Option<Lease>> {
     ensure_supported(attempt, spec)?;
-    let (cohorts, env) = (&attempt.acquirer.cohorts, &attempt.runtime.env);
+    let cohorts = &attempt.acquirer.cohorts;
+    let env = &attempt.runtime.env;
     let mut arrival = None;
     loop {
         let joined = cohorts.join(spec, &mut arrival)?;
@@ -195,14 +196,16 @@ impl Cohorts {
         spec: &'a LockSpec,
         arrival: &mut Option<u64>,
     ) -> Result<Joined<'a>> {
-        let (name, options) = (&spec.name, &spec.options);
+        let name = &spec.name;
+        let options = &spec.options;
         let priority = options.priority;
         let mut state = self.state();
         let State { last, names, cohorts } = &mut *state;
         let known = names.get(name).and_then(|id| cohorts.get_mut(id));
         let is_held = known.as_ref().is_some_and(|cohort| cohort.block.is_some());
         let guard = |priority| {
-            let (cohorts, name) = (self.fork_local(), name.clone());
+            let cohorts = self.fork_local();
+            let name = name.clone();
             Joined::Lead(LeaderGuard { cohorts, name, priority, token_count: 1 })
         };
         if options.wait == WaitTimeout::NoWait {
@@ -226,7 +229,8 @@ impl Cohorts {
         });
         let key = (-i64::from(priority), arrival);
         let (sender, wakeup) = oneshot::channel();
-        let (ttl, renew) = (options.ttl, options.renew);
+        let ttl = options.ttl;
+        let renew = options.renew;
         let entry = (key, QueueEntry { ttl, renew, sender });
         if cohort.queue.back().is_none_or(|(last, _)| *last < key) {
             cohort.queue.push_back(entry);
@@ -300,7 +304,9 @@ impl Cohorts {
             next
         };
         if let Some((priority, token_count, next)) = next {
-            let (cohorts, name, priority) = (self.fork_local(), name.clone(), Some(priority));
+            let cohorts = self.fork_local();
+            let name = name.clone();
+            let priority = Some(priority);
             let guard = LeaderGuard { cohorts, name, priority, token_count };
             // If the waiter is gone, the guard is dropped, which elects the next one.
             let _ = next.sender.send(Wakeup::Lead(guard));
@@ -415,8 +421,9 @@ impl Cohort {
 impl LeaderGuard {
     /// Records the store's grant, and returns the lease of its first holder.
     fn granted(mut self, lease_state: Arc<LeaseState>, context: &Arc<ClientContext>) -> Lease {
-        let (id, last, token_count) =
-            (lease_state.id(), lease_state.fencing_token(), self.token_count);
+        let id = lease_state.id();
+        let last = lease_state.fencing_token();
+        let token_count = self.token_count;
         let until = context.runtime.env.now() + MAX_HANDOFF_WINDOW.min(lease_state.ttl() / 2);
         let block = TokenBlock { id, last, token_count, holders: 1, until };
         let fencing_token = block.fencing_token();
@@ -429,7 +436,8 @@ impl LeaderGuard {
             cohort_id
         };
         // No release follows a loss, so the loss itself must elect the next leader.
-        let (cohorts, name) = (Arc::downgrade(&self.cohorts), self.name.clone());
+        let cohorts = Arc::downgrade(&self.cohorts);
+        let name = self.name.clone();
         lease_state.on_lost(None, move |_| {
             if let Some(cohorts) = cohorts.upgrade() {
                 cohorts.update(&name, |cohort| {
@@ -490,7 +498,8 @@ mod tests {
         let url = StoreUrl::new("memory", MemoryUrl::parse("memory://").unwrap());
         let client = Client::from_url(url, ClientOptions::default()).unwrap();
         let attempt = client.attempt().unwrap();
-        let (cohorts, env) = (&attempt.acquirer.cohorts, &attempt.runtime.env);
+        let cohorts = &attempt.acquirer.cohorts;
+        let env = &attempt.runtime.env;
         let names = || cohorts.state().cohorts.len();
         block_on(async {
             for index in 0..1000_u32 {
@@ -501,7 +510,8 @@ mod tests {
                 let full = lock.clone().max_queue(0).acquire().await.unwrap_err();
                 assert_eq!(full.kind(), ErrorKind::QueueFull);
                 {
-                    let (mut first, mut second) = (pin(lock.clone()), pin(lock.clone()));
+                    let mut first = pin(lock.clone());
+                    let mut second = pin(lock.clone());
                     for waiter in [&mut first, &mut second] {
                         let limit = BootTime::default();
                         assert!(timeout_at(env, limit, waiter.as_mut()).await.is_none());

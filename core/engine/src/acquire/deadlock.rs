@@ -154,8 +154,8 @@ impl Edge {
     fn describe(&self, now_us: u64) -> String {
         let since_us = self.holder.client_info.since.map_or(now_us, wall_time::to_micros);
         let seconds = now_us.saturating_sub(since_us) as f64 / 1e6;
-        let (waiter, holder) =
-            (describe_client(&self.wait.client_info), describe_client(&self.holder.client_info));
+        let waiter = describe_client(&self.wait.client_info);
+        let holder = describe_client(&self.holder.client_info);
         let name = &self.wait.name;
         format!("{waiter} waits for lock {name}, held by {holder}, requested {seconds:.1} s ago")
     }

@@ -348,7 +348,8 @@ impl Attempt {
         policy: OnUnavailable,
         budget: Budget,
     ) -> Result<BatchResponse> {
-        let (env, availability) = (&self.runtime.env, self.store.availability());
+        let env = &self.runtime.env;
+        let availability = self.store.availability();
         let cleanup_deadline = budget.deadline.min(env.now() + MAX_FLUSH_WAIT);
         for spec in specs {
             self.await_cleanup(&spec.name, cleanup_deadline).await;
@@ -360,8 +361,10 @@ impl Attempt {
             self.store.capabilities().ensure_supported(&requests)?;
         }
         let guard = self.track(&requests)?;
-        let (name, retry_until) = (&specs[0].name, budget.waits().then_some(budget.deadline));
-        let (mut retry, mut in_doubt) = (self.retry(retry_until).subject_to(policy), false);
+        let name = &specs[0].name;
+        let retry_until = budget.waits().then_some(budget.deadline);
+        let mut retry = self.retry(retry_until).subject_to(policy);
+        let mut in_doubt = false;
         loop {
             let timeout =
                 retry_until.map_or(REQUEST_TIMEOUT, |it| availability.response_timeout(it));

@@ -119,10 +119,12 @@ impl Attempt {
     }
 
     fn open_local(&self) -> Arc<Acquirer> {
-        let (runtime, language) = (Arc::clone(&self.runtime), self.process.language.clone());
+        let runtime = Arc::clone(&self.runtime);
+        let language = self.process.language.clone();
         let backend = Arc::new(MemoryStore::new(Arc::default(), runtime.env.clock()));
         let store = Arc::new(QueueStore::new(backend, &runtime.env));
-        let (retry, monitor) = (self.retry_policy, Arc::clone(&self.monitor));
+        let retry = self.retry_policy;
+        let monitor = Arc::clone(&self.monitor);
         let context = Arc::new(ClientContext::new(runtime, store, None, language, retry, monitor));
         let listener: Weak<ClientContext> = Arc::downgrade(&context);
         context.store.subscribe(listener);

@@ -20,7 +20,8 @@ impl Attempt {
 
     async fn take_over(&self, detached: &LeaseRef, defaults: &LockOptions) -> Result<Lease> {
         let env = &self.runtime.env;
-        let (name, note) = (&detached.name, defaults.note.clone());
+        let name = &detached.name;
+        let note = defaults.note.clone();
         let options = LockOptions { ttl: detached.ttl, note, ..LockOptions::default() };
         let request = TransferRequest {
             from: detached.attempt_id,

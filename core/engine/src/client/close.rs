@@ -44,7 +44,8 @@ pub async fn close_together(clients: &[&Client], timeout: Duration) -> bool {
     let was_open = clients.iter().any(|client| !client.shared.closed.load(Ordering::Acquire));
     let group = Group::new(clients);
     let Some(runtime) = group.runtime().cloned() else { return true };
-    let (env, own) = (&runtime.env, Scope::current());
+    let env = &runtime.env;
+    let own = Scope::current();
     let deadline = env.now() + timeout;
     if was_open {
         group.begin(deadline, &own);

@@ -88,8 +88,10 @@ impl KvClient {
 
     /// Returns the entry, if it exists.
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<KvEntry>> {
-        let (kv, entry) = (self.kv()?, self.extension::<SharedEntries>().enter(name));
-        let (env, reads) = (&self.runtime.env, &entry.reads);
+        let kv = self.kv()?;
+        let entry = self.extension::<SharedEntries>().enter(name);
+        let env = &self.runtime.env;
+        let reads = &entry.reads;
         let read = || async move {
             reads.share(env, reads.now(), |_| true, async { kv.get(name).await }).await.1
         };
@@ -120,7 +122,8 @@ impl KvClient {
         let mut retry = self.retry();
         loop {
             // This does not update availability, because a store may respond without a round trip.
-            let (env, request) = (&self.runtime.env, kv.time(name));
+            let env = &self.runtime.env;
+            let request = kv.time(name);
             let limit = self.deadline().min(env.now() + REQUEST_TIMEOUT);
             match timeout_at(env, limit, request).await.unwrap_or_else(|| Err(Error::no_response()))
             {
@@ -148,8 +151,8 @@ impl KvClient {
     /// Returns the entries whose names start with `prefix`, sorted by name. This is not a snapshot,
     /// and is expensive on Redis: see [`KvStore::list`].
     pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<(Name, KvEntry)>> {
-        let (name, mut retry) =
-            (Name::new(if prefix.is_empty() { "*" } else { prefix })?, self.retry());
+        let name = Name::new(if prefix.is_empty() { "*" } else { prefix })?;
+        let mut retry = self.retry();
         loop {
             let request = self.kv()?.list(prefix);
             match self.response_within(LIST_TIMEOUT, self.deadline(), request).await {
@@ -162,8 +165,9 @@ impl KvClient {
     /// Returns a snapshot of lock `name`.
     pub(crate) async fn inspect(&self, name: &Name) -> Result<LockInfo> {
         let entry = self.extension::<SharedEntries>().enter(name);
-        let (env, snapshots, query) =
-            (&self.runtime.env, &entry.snapshots, &InspectQuery::Name(name.clone()));
+        let env = &self.runtime.env;
+        let snapshots = &entry.snapshots;
+        let query = &InspectQuery::Name(name.clone());
         let read = || async move {
             snapshots
                 .share(env, snapshots.now(), |_| true, async { self.store.inspect(query).await })
@@ -181,7 +185,8 @@ impl KvClient {
     /// Changes the capacity of semaphore `name`, and returns the version of the change. The request
     /// is repeated if its version was stale or its response was lost.
     pub(crate) async fn resize(&self, name: &Name, from: u32, to: u32) -> Result<u64> {
-        let (mut retry, mut version) = (self.retry(), 0);
+        let mut retry = self.retry();
+        let mut version = 0;
         loop {
             let change = ResizeRequest { from, to, version };
             let request = self.store.resize(name, &change);
@@ -217,8 +222,11 @@ impl KvClient {
         mut next: impl FnMut(Option<&KvEntry>) -> Result<UpdateAction<T>>,
     ) -> Result<T> {
         let entry = self.extension::<SharedEntries>().enter(name);
-        let (mut found, mut retry, mut conflicts) = (self.get(name).await?, self.retry(), 0);
-        let (read, mut own_turn) = (entry.writes.now(), None);
+        let mut found = self.get(name).await?;
+        let mut retry = self.retry();
+        let mut conflicts = 0;
+        let read = entry.writes.now();
+        let mut own_turn = None;
         loop {
             let (value, ttl, result) = match next(found.as_ref())? {
                 UpdateAction::Done(value) => return Ok(value),
@@ -236,7 +244,8 @@ impl KvClient {
                     turn
                 }
             };
-            let (version, number) = (found.as_ref().map_or(0, |entry| entry.version), turn.begin());
+            let version = found.as_ref().map_or(0, |entry| entry.version);
+            let number = turn.begin();
             let sent = self.runtime.env.now();
             let write = self.kv()?.compare_and_set(name, version, &value, ttl);
             let response = self.response(self.deadline(), write).await;
@@ -290,8 +299,8 @@ impl KvClient {
         {
             return Ok(false);
         }
-        let (number, write) =
-            (turn.begin(), self.kv()?.compare_and_set(name, version, value, Some(ttl)));
+        let number = turn.begin();
+        let write = self.kv()?.compare_and_set(name, version, value, Some(ttl));
         match self.response(self.deadline(), write).await {
             Ok((written, current)) => {
                 turn.finish(number, current);
@@ -333,13 +342,15 @@ impl KvClient {
         until: BootTime,
         interval: Duration,
     ) -> Result<Option<Option<KvEntry>>> {
-        let (env, kv) = (&self.runtime.env, self.kv()?);
+        let env = &self.runtime.env;
+        let kv = self.kv()?;
         let duration = WAITER_TTL.max(interval * 5 / 4);
         let watcher = self.kv_watchers.register(name);
         let entry = self.extension::<SharedEntries>().enter(name);
         // Subscribe before the request, so that a change right after it is not missed.
         let mut notified = pin!(watcher.changed.notified());
-        let (mut retry, mut known) = (self.retry(), entry.watches.now());
+        let mut retry = self.retry();
+        let mut known = entry.watches.now();
         loop {
             let request = async {
                 let send = async {

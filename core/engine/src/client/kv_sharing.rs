@@ -116,8 +116,8 @@ impl<T: Clone> Turns<T> {
 
     /// Waits for a turn, at most until `deadline`.
     pub(super) async fn take(&self, env: &Env, deadline: BootTime) -> Turn<'_, T> {
-        let (responses, mut last) =
-            (self.responses.load(Ordering::SeqCst), self.last.try_lock().ok());
+        let responses = self.responses.load(Ordering::SeqCst);
+        let mut last = self.last.try_lock().ok();
         let mut next = pin!(self.last.lock());
         while last.is_none() && env.now() < deadline {
             let before = self.responses.load(Ordering::SeqCst);

@@ -238,8 +238,10 @@ impl Client {
     /// # Errors
     /// Fails if the client is closed or this build does not include the store.
     pub async fn diagnose(&self) -> Result<Vec<Finding>> {
-        let (context, mut findings) = (self.context()?, Vec::new());
-        let (env, checks) = (&context.runtime.env, context.store.diagnose(&mut findings));
+        let context = self.context()?;
+        let mut findings = Vec::new();
+        let env = &context.runtime.env;
+        let checks = context.store.diagnose(&mut findings);
         let result = timeout_at(env, env.now() + DIAGNOSIS_TIMEOUT, checks).await;
         if let Err(error) = result.unwrap_or_else(|| Err(Error::no_response())) {
             findings.push(Finding::from_error(&error));
@@ -442,8 +444,10 @@ impl Client {
             }
             Source::Custom(store) => Arc::clone(store),
         };
-        let (language, monitor) = (self.shared.language.clone(), self.shared.monitor.get()?);
-        let (url, listener) = (self.url().map(StoreUrl::to_string), Arc::clone(&monitor));
+        let language = self.shared.language.clone();
+        let monitor = self.shared.monitor.get()?;
+        let url = self.url().map(StoreUrl::to_string);
+        let listener = Arc::clone(&monitor);
         // Each client of `memory://` has a store of its own.
         let shared_url = url.as_deref().filter(|url| !url.starts_with("memory:")).map(Arc::from);
         store.availability().on_change(move |is_up| listener.store_changed(url.as_deref(), is_up));

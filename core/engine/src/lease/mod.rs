@@ -152,7 +152,8 @@ impl Lease {
         if let Some(usage) = usage {
             usage.set_state(UsageState::Held);
             let usage = Arc::new(usage);
-            let (lost, released) = (Arc::clone(&usage), Arc::clone(&self.inner.released));
+            let lost = Arc::clone(&usage);
+            let released = Arc::clone(&self.inner.released);
             self.inner.state.on_lost(Some(released), move |_| lost.set_state(UsageState::Idle));
             let _ = self.inner.usage.set(usage);
         }
@@ -293,9 +294,10 @@ impl Lease {
             return Some(LostReason::Forked);
         }
         // A loss after this handle's release concerns only the other handles of the same state.
-        match self.is_released() {
-            true => self.inner.lost_at_release.get().copied(),
-            false => self.inner.state.lost_reason(),
+        if self.is_released() {
+            self.inner.lost_at_release.get().copied()
+        } else {
+            self.inner.state.lost_reason()
         }
     }
 
@@ -309,15 +311,15 @@ impl Lease {
         if let Some(reason) = self.lost_reason() {
             return Err(Error::lost(self.name(), reason));
         }
-        let (name, remaining) = (self.name(), self.remaining());
+        let name = self.name();
+        let remaining = self.remaining();
         if remaining > Duration::ZERO && remaining >= min_remaining {
             return Ok(());
         }
-        let message = match self.is_released() {
-            true => format!("the lease of lock {name} was released"),
-            false => format!(
-                "the lease of lock {name} has {remaining:?} left, less than {min_remaining:?}"
-            ),
+        let message = if self.is_released() {
+            format!("the lease of lock {name} was released")
+        } else {
+            format!("the lease of lock {name} has {remaining:?} left, less than {min_remaining:?}")
         };
         Err(Error::new(crate::ErrorKind::Lost, message))
     }
@@ -359,7 +361,8 @@ impl Lease {
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
         validate_ttl(ttl)?;
         self.check(Duration::ZERO)?;
-        let (state, runtime) = (self.state(), self.runtime());
+        let state = self.state();
+        let runtime = self.runtime();
         let ttl_change = state.begin_ttl_change(ttl);
         runtime.watchdog.renew_now(state).await?;
         ttl_change.commit();
@@ -444,7 +447,8 @@ impl Lease {
 
     /// Reports the lease as lost because the store no longer has it, and returns the error.
     pub(crate) fn lose(&self) -> Error {
-        let (state, runtime) = (self.state(), self.runtime());
+        let state = self.state();
+        let runtime = self.runtime();
         if runtime.watchdog.lose(state, LostReason::Expired) {
             runtime.reaper.release(state);
         }

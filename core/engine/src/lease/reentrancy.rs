@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn failed_acquire_leaves_no_entry() {
-        let (env, reentrancy) = (default_env().unwrap(), ReentrancyTable::default());
+        let env = default_env().unwrap();
+        let reentrancy = ReentrancyTable::default();
         for index in 0..1000_u32 {
             let name = Name::new(index.to_string()).unwrap();
             let owner = Owner::from_id(u128::from(index));

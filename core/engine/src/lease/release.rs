@@ -199,7 +199,8 @@ pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
 /// their deadlines.
 async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<ReleaseStatus> {
     let in_doubt = guards[0].state.is_in_doubt();
-    let (env, store) = (&guards[0].runtime.env, guards[0].state.store());
+    let env = &guards[0].runtime.env;
+    let store = guards[0].state.store();
     let leases: PerLease<LeaseRef> =
         guards.iter().map(|guard| guard.state.lease_ref().clone()).collect();
     let last = guards.iter().map(|guard| guard.state.deadline()).max().unwrap_or_default();
@@ -217,7 +218,8 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
         Some(Ok(responses)) => responses,
         failed => {
             if let Some(Err(error)) = failed {
-                let (name, locks) = (&leases[0].name, leases.len());
+                let name = &leases[0].name;
+                let locks = leases.len();
                 tracing::warn!(%name, locks, %error, "release failed; retrying");
             }
             return smallvec![ReleaseStatus::Pending; leases.len()];

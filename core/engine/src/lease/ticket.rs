@@ -39,7 +39,8 @@ impl Lease {
     pub async fn detach(&self) -> Result<String> {
         self.check(Duration::ZERO)?;
         self.ensure_detachable()?;
-        let (state, context) = (self.state(), &self.inner.context);
+        let state = self.state();
+        let context = &self.inner.context;
         let to = LeaseRef { attempt_id: context.runtime.env.attempt_id(), ..state.request() };
         let attempts = &context.attempts;
         let new_attempt = attempts.track([to.clone()], &attempts.shutdown.token())?;
@@ -58,7 +59,8 @@ impl Lease {
     }
 
     fn ensure_detachable(&self) -> Result<()> {
-        let (state, name) = (self.state(), self.name());
+        let state = self.state();
+        let name = self.name();
         let capabilities = state.store().capabilities();
         let obstacle = if !capabilities.transfer {
             return Err(capabilities.unsupported("detaching leases", name));
@@ -79,7 +81,8 @@ impl Lease {
 
 /// Returns a ticket. It is ASCII without spaces, so it fits in a URL, a header or an argument.
 pub(crate) fn encode(lease: &LeaseRef) -> String {
-    let (id, ttl) = (lease.attempt_id.to_hex(), lease.ttl.as_nanos());
+    let id = lease.attempt_id.to_hex();
+    let ttl = lease.ttl.as_nanos();
     let [mode, name] = [&lease.mode.encode(), lease.name.as_str()].map(escape);
     let body = format!("{TICKET_PREFIX}.{id}.{ttl}.{mode}.{name}");
     format!("{body}.{}", checksum(&body))

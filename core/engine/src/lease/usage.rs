@@ -104,7 +104,8 @@ impl UsageGuard {
         state: UsageState,
         env: Option<Env>,
     ) -> Self {
-        let (registry, name) = (Arc::clone(registry), name.clone());
+        let registry = Arc::clone(registry);
+        let name = name.clone();
         let user = UsageRef { registry, name, state: AtomicU8::new(state as u8), env };
         let now = user.now_us();
         let mut entries = user.registry.entries();

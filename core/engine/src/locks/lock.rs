@@ -265,9 +265,10 @@ impl Lock {
         if self.options.on_unavailable == OnUnavailable::Local {
             return Err(local_unsupported(name, "is not supported for elections"));
         }
-        match self.options.fair {
-            true => Ok(()),
-            false => Err(crate::acquire::unsupported(name, "is not supported for elections")),
+        if self.options.fair {
+            Ok(())
+        } else {
+            Err(crate::acquire::unsupported(name, "is not supported for elections"))
         }
     }
 

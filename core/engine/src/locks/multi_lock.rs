@@ -137,7 +137,8 @@ impl MultiLock {
     }
 
     async fn acquire_all(self) -> Result<Option<MultiLease>> {
-        let (client, wait) = (self.client.clone(), self.wait);
+        let client = self.client.clone();
+        let wait = self.wait;
         let (specs, order) = self.into_specs()?;
         let leases = client.attempt()?.acquire_all(specs, &order, wait).await?;
         Ok(leases.map(MultiLease))
@@ -145,7 +146,8 @@ impl MultiLock {
 
     /// Validates the locks, and returns them together with their indices in name order.
     fn into_specs(self) -> Result<(Vec<crate::acquire::LockSpec>, Vec<usize>)> {
-        let (count, max) = (self.locks.len(), Self::MAX_LOCKS);
+        let count = self.locks.len();
+        let max = Self::MAX_LOCKS;
         if count > max {
             return Err(Error::invalid_input(format!(
                 "cannot acquire {count} locks at once: at most {max} are allowed"

@@ -149,9 +149,11 @@ impl Lease {
 
     /// Converts the lease to the guard's mode in the store, and returns its fencing token.
     async fn convert(&self, guard: &mut ConversionGuard<'_>) -> Result<u64> {
-        let (state, runtime) = (self.state(), self.runtime());
+        let state = self.state();
+        let runtime = self.runtime();
         let sent = runtime.env.now();
-        let (ttl, lease_ref) = (state.ttl(), state.lease_ref());
+        let ttl = state.ttl();
+        let lease_ref = state.lease_ref();
         let request = AcquireRequest {
             name: lease_ref.name.clone(),
             mode: guard.mode,

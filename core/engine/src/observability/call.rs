@@ -121,7 +121,8 @@ impl Call {
             return BootTime::default();
         }
         let Subject { monitor, name, since, .. } = &*self.subject;
-        let (now, queued) = (monitor.env.now(), self.queued.load(Ordering::Relaxed));
+        let now = monitor.env.now();
+        let queued = self.queued.load(Ordering::Relaxed);
         let duration = now.since(*since);
         let sample = Sample::Call { outcome, queued, duration };
         self.subject.record(sample, outcome != Outcome::Acquired, now);
@@ -206,7 +207,8 @@ impl Hold {
         if let Some((trace, span)) = self.subject.span(SpanKind::Hold, outcome, now) {
             let fencing_token = issued_token(self.fencing_token);
             let error = lost.map(|it| Error::lost(&span.lock, it).message().to_owned());
-            let (trace, span) = (trace.clone(), Span { fencing_token, error, ..span });
+            let trace = trace.clone();
+            let span = Span { fencing_token, error, ..span };
             match lost {
                 // This may be the watchdog's thread, which an exporter must not block.
                 Some(_) => monitor.env.log(move || trace.record(span)),

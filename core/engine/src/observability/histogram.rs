@@ -52,15 +52,18 @@ impl Histogram {
     pub(super) fn summary(&self) -> Distribution {
         let duration = |seconds| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
         let [p50, p95, p99] = [0.5, 0.95, 0.99].map(|quantile| duration(self.quantile(quantile)));
-        let (total, max) = (duration(self.sum), duration(self.max));
+        let total = duration(self.sum);
+        let max = duration(self.max);
         Distribution { count: self.count, total, p50, p95, p99, max }
     }
 
     /// Interpolates like Prometheus's `histogram_quantile`, but within the observed range.
     fn quantile(&self, quantile: f64) -> f64 {
-        let (mut rank, mut lower) = (quantile * self.count as f64, self.min);
+        let mut rank = quantile * self.count as f64;
+        let mut lower = self.min;
         for (bound, count) in BOUNDS.into_iter().chain([f64::INFINITY]).zip(self.buckets) {
-            let (count, upper) = (count as f64, bound.min(self.max));
+            let count = count as f64;
+            let upper = bound.min(self.max);
             if count > 0.0 && rank <= count {
                 return lower + (upper - lower) * rank / count;
             }

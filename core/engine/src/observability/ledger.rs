@@ -85,7 +85,9 @@ impl Ledger {
 
     pub(super) fn begin_call(&mut self, name: &Name, label: &str, now: BootTime) -> Key {
         self.next_id += 1;
-        let (id, group, bytes) = (self.next_id, self.group(label), size_of::<super::Call>());
+        let id = self.next_id;
+        let group = self.group(label);
+        let bytes = size_of::<super::Call>();
         let active = Active { name: name.clone(), group, since: now, is_held: false, bytes };
         self.active.insert(id, active);
         Key { id, group }

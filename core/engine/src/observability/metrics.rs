@@ -130,7 +130,8 @@ fn rows(ledger: &mut Ledger, now: BootTime) -> Vec<Row> {
     let row = |group: &mut Group| Row { group: group.advance(now).clone(), ..Row::default() };
     let mut rows: Vec<_> = ledger.groups.iter_mut().map(row).collect();
     for active in ledger.active.values() {
-        let (row, age) = (&mut rows[active.group], now.since(active.since).as_secs_f64());
+        let row = &mut rows[active.group];
+        let age = now.since(active.since).as_secs_f64();
         if active.is_held {
             row.longest_hold = row.longest_hold.max(age);
         } else {

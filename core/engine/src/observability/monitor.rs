@@ -56,11 +56,13 @@ pub struct Monitor {
 
 impl Monitor {
     fn start(options: MetricsOptions, env: Env) -> Arc<Self> {
-        let (ledger, bus, closed) =
-            (Mutex::new(Ledger::new(&options)), EventBus::default(), CancellationToken::new());
+        let ledger = Mutex::new(Ledger::new(&options));
+        let bus = EventBus::default();
+        let closed = CancellationToken::new();
         let monitor = Arc::new(Self { env, options, bus, ledger, closed });
         if let Some(interval) = monitor.options.report_interval {
-            let (env, closed) = (monitor.env.clone(), monitor.closed.clone());
+            let env = monitor.env.clone();
+            let closed = monitor.closed.clone();
             monitor.env.spawn(Box::pin(report(Arc::downgrade(&monitor), env, interval, closed)));
         }
         monitor

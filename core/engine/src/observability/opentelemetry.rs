@@ -35,7 +35,9 @@ impl Tracer for OpenTelemetry {
         Context::map_current(|context| {
             let span = context.span();
             let span = Some(span.span_context()).filter(|it| it.is_valid())?;
-            let (trace_id, span_id, flags) = (span.trace_id(), span.span_id(), span.trace_flags());
+            let trace_id = span.trace_id();
+            let span_id = span.span_id();
+            let flags = span.trace_flags();
             TraceParent::parse(&format!("00-{trace_id}-{span_id}-{flags:02x}"))
         })
     }

@@ -72,11 +72,10 @@ impl MetricsOptions {
 
     /// Returns the label of the group of lock `name`, regardless of the limit on derived groups.
     pub(super) fn group_of<'a>(&'a self, name: &'a str) -> &'a str {
-        let group = match self.groups.is_empty() {
-            true => {
-                name.find(':').filter(|at| *at < MAX_DERIVED_GROUP_BYTES).map(|at| &name[..=at])
-            }
-            false => self.groups.iter().find(|it| matches(it, name)).map(String::as_str),
+        let group = if self.groups.is_empty() {
+            name.find(':').filter(|at| *at < MAX_DERIVED_GROUP_BYTES).map(|at| &name[..=at])
+        } else {
+            self.groups.iter().find(|it| matches(it, name)).map(String::as_str)
         };
         group.unwrap_or(OTHER_GROUP)
     }
@@ -122,7 +121,8 @@ mod tests {
 
     #[test]
     fn the_default_group_is_the_first_segment() {
-        let (options, long) = (MetricsOptions::default(), format!("{:065}:1", 0));
+        let options = MetricsOptions::default();
+        let long = format!("{:065}:1", 0);
         for (name, group) in [("a:b:c", "a:"), ("a", "other"), (&long, "other")] {
             assert_eq!(options.group_of(name), group, "{name}");
         }

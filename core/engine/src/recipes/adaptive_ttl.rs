@@ -95,7 +95,8 @@ impl AdaptiveTtl {
     #[must_use]
     pub fn estimate(&self) -> TtlEstimate {
         let history = self.history();
-        let (samples, hold_p95) = (history.holds.len(), quantile(&history.holds));
+        let samples = history.holds.len();
+        let hold_p95 = quantile(&history.holds);
         let wait_p95 = quantile(&history.waits);
         let contended =
             history.waits.iter().filter(|wait| **wait >= Self::CONTENTION_THRESHOLD).count();

@@ -84,7 +84,8 @@ impl Batcher {
                 "batch size must be between 1 and {max}, got {size}"
             )));
         }
-        let (client, pending) = (client.clone(), ForkSafeOnce::new());
+        let client = client.clone();
+        let pending = ForkSafeOnce::new();
         Ok(Self { inner: Arc::new(Inner { client, size, flush_interval, pending }) })
     }
 
@@ -110,7 +111,8 @@ impl Batcher {
     /// The errors of [`Lock::acquire`], and [`InvalidInput`](ErrorKind::InvalidInput) if the lock
     /// belongs to another client.
     pub async fn acquire(&self, lock: Lock) -> Result<Lease> {
-        let (env, spec) = (lock.env()?, lock.clone().into_spec_for(&self.inner.client)?);
+        let env = lock.env()?;
+        let spec = lock.clone().into_spec_for(&self.inner.client)?;
         let started = env.now();
         let wait = match spec.options.wait {
             WaitTimeout::After(timeout) if timeout.is_zero() => WaitTimeout::NoWait,

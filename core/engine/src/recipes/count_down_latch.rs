@@ -175,8 +175,10 @@ impl CountDownLatch {
         }
         let member = self.member(&kv_client)?;
         let (call, previous, done) = member.next_call();
-        let (latch, (sender, result)) = (self.clone(), oneshot::channel());
-        let (env, started) = (kv_client.runtime.env.clone(), kv_client.runtime.env.now());
+        let latch = self.clone();
+        let (sender, result) = oneshot::channel();
+        let env = kv_client.runtime.env.clone();
+        let started = kv_client.runtime.env.now();
         // Run in a separate task, because a future that is not polled would block the next call.
         kv_client.runtime.env.spawn(Box::pin(async move {
             let previous_failure = match previous {
@@ -321,7 +323,8 @@ impl CountDownLatch {
         if found.count == self.count {
             return Ok(Some(found));
         }
-        let (stored, requested) = (found.count, self.count);
+        let stored = found.count;
+        let requested = self.count;
         Err(Error::invalid_input(format!(
             "latch {name} exists with a count of {stored} but was requested with {requested}"
         )))

@@ -134,7 +134,8 @@ impl DoubleBarrier {
     /// * Any store error.
     pub async fn enter(&self, limit: Option<Duration>) -> Result<BarrierGuard> {
         let name = self.name.clone().map_err(Error::invalid_input)?;
-        let (parties, max) = (self.parties, Self::MAX_PARTIES);
+        let parties = self.parties;
+        let max = Self::MAX_PARTIES;
         if !(1..=max).contains(&parties) {
             return Err(Error::invalid_input(format!(
                 "barrier {name} has {parties} parties; the number must be between 1 and {max}"
@@ -155,11 +156,13 @@ impl DoubleBarrier {
         let lease =
             permit.with_options(LockOptions { wait, ..self.options.clone() }).acquire().await?;
         record::keep_alive(&lease, |entry| Ok(entry.map(|entry| entry.value.clone())));
-        let (left, completed) = (AtomicBool::new(false), AtomicBool::new(false));
+        let left = AtomicBool::new(false);
+        let completed = AtomicBool::new(false);
         let mut guard = BarrierGuard { lease, kv_client, generation: None, left, completed };
         // If the lease is lost, for example at shutdown, leave the generation so that the other
         // members do not have to wait for the permit to expire.
-        let (kv_client, member_id) = (guard.kv_client.clone(), guard.lease.stored_token());
+        let kv_client = guard.kv_client.clone();
+        let member_id = guard.lease.stored_token();
         guard.lease.on_lost({
             let name = name.clone();
             move |reason| {
@@ -226,7 +229,8 @@ impl BarrierGuard {
 
     /// Waits until every member of this generation has left or lost its permit.
     async fn await_others(&self, deadline: BootTime) -> Result<()> {
-        let (kv_client, name) = (self.kv_client.until(deadline), self.lease.name());
+        let kv_client = self.kv_client.until(deadline);
+        let name = self.lease.name();
         loop {
             let entry = kv_client.get(name).await?;
             let generation = record::read::<BarrierGeneration>(RECORD_TAG, name, entry.as_ref())?
@@ -268,7 +272,8 @@ impl BarrierGuard {
 
     async fn leave_and_release(&self, limit: BootTime) -> ReleaseStatus {
         if !self.left.load(Ordering::Acquire) && self.lease.is_held() {
-            let (env, name) = (&self.kv_client.runtime.env, self.lease.name());
+            let env = &self.kv_client.runtime.env;
+            let name = self.lease.name();
             match timeout_at(
                 env,
                 limit,
@@ -286,8 +291,9 @@ impl BarrierGuard {
 
     /// Waits until a generation that includes this member is full, and returns its id.
     async fn arrive(&self, parties: u32, deadline: BootTime) -> Result<GenerationId> {
-        let (env, name, member_id) =
-            (&self.kv_client.runtime.env, self.lease.name(), self.lease.stored_token());
+        let env = &self.kv_client.runtime.env;
+        let name = self.lease.name();
+        let member_id = self.lease.stored_token();
         let error =
             match self.join_and_wait(&self.kv_client.until(deadline), parties, deadline).await {
                 Err(error) if error.kind() == ErrorKind::Timeout => error,
@@ -313,9 +319,11 @@ impl BarrierGuard {
         parties: u32,
         deadline: BootTime,
     ) -> Result<GenerationId> {
-        let (env, name, member_id) =
-            (&kv_client.runtime.env, self.lease.name(), self.lease.stored_token());
-        let (mut retry, mut joined_epoch) = (kv_client.retry(), None);
+        let env = &kv_client.runtime.env;
+        let name = self.lease.name();
+        let member_id = self.lease.stored_token();
+        let mut retry = kv_client.retry();
+        let mut joined_epoch = None;
         loop {
             // Read the record before the holders. Every member in the record got its permit
             // earlier, so it is listed as a holder unless it is gone.
@@ -411,7 +419,8 @@ async fn live_members(
 ) -> Result<LiveMembers> {
     let view = kv_client.inspect(name).await?;
     let now = kv_client.runtime.env.now();
-    let (mut members, mut recheck_at) = (Vec::new(), BootTime::NEVER);
+    let mut members = Vec::new();
+    let mut recheck_at = BootTime::NEVER;
     for holder in view.holders() {
         if let Some(id) = holder.fencing_token.filter(|id| generation.members.contains(id)) {
             members.push(id);

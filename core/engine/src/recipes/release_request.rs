@@ -182,7 +182,8 @@ impl Client {
         };
         let requester = self.client_info()?;
         let id = env.attempt_id().as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
-        let (lock, reason) = (name.as_str().to_owned(), options.reason.clone());
+        let lock = name.as_str().to_owned();
+        let reason = options.reason.clone();
         let request = ReleaseRequestRecord {
             id,
             lock,
@@ -314,7 +315,8 @@ impl ReleaseRequestWatcher {
 
     async fn request(&self) -> Result<ReleaseRequest> {
         let kv_client = KvClient::new(Arc::clone(&self.context));
-        let (env, name) = (&self.context.runtime.env, &self.state.lease_ref().name);
+        let env = &self.context.runtime.env;
+        let name = &self.state.lease_ref().name;
         let mut version = self.seen_requests().version;
         loop {
             let interval = (self.state.ttl() / 3).clamp(HEARTBEAT_INTERVAL, MAX_POLL_INTERVAL);
@@ -389,7 +391,8 @@ impl RequestReleaseOptions {
     }
 
     fn validate(&self) -> Result<()> {
-        let (grace_period, len) = (self.grace_period, self.reason.len());
+        let grace_period = self.grace_period;
+        let len = self.reason.len();
         if !(MIN_TTL..=MAX_WAIT).contains(&grace_period) {
             return Err(Error::invalid_input(format!(
                 "the grace period must be between 10 ms and 365 days, got {grace_period:?}"

@@ -78,9 +78,10 @@ impl Executor for Threads {
         // that blocks the watchdog thread cannot, because that thread drives them.
         let on_watchdog =
             Handle::try_current().is_ok_and(|it| it.id() == self.watchdog.handle.id());
-        let (handle, max_sleep) = match on_watchdog && !super::block_on::is_blocking() {
-            true => (self.watchdog.handle.clone(), MAX_WATCHDOG_SLEEP),
-            false => (self.io.handle.clone(), MAX_IO_SLEEP),
+        let (handle, max_sleep) = if on_watchdog && !super::block_on::is_blocking() {
+            (self.watchdog.handle.clone(), MAX_WATCHDOG_SLEEP)
+        } else {
+            (self.io.handle.clone(), MAX_IO_SLEEP)
         };
         Box::pin(async move {
             while BootClock.now() < until {

@@ -26,10 +26,8 @@ impl ShutdownSignal {
     pub(crate) fn cancel(&self, permanent: bool) {
         let mut state = lock(&self.0);
         state.permanent |= permanent;
-        let token = match state.permanent {
-            true => state.token.clone(),
-            false => std::mem::take(&mut state.token),
-        };
+        let token =
+            if state.permanent { state.token.clone() } else { std::mem::take(&mut state.token) };
         drop(state);
         token.cancel();
     }

@@ -139,11 +139,10 @@ impl Availability {
     /// a second request on a new connection.
     pub(crate) fn response_timeout(&self, deadline: BootTime) -> Duration {
         const MIN_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-        match self.was_reached() {
-            true => {
-                (deadline.since(self.env.now()) / 2).clamp(MIN_RESPONSE_TIMEOUT, REQUEST_TIMEOUT)
-            }
-            false => REQUEST_TIMEOUT,
+        if self.was_reached() {
+            (deadline.since(self.env.now()) / 2).clamp(MIN_RESPONSE_TIMEOUT, REQUEST_TIMEOUT)
+        } else {
+            REQUEST_TIMEOUT
         }
     }
 
@@ -259,7 +258,8 @@ impl Retry {
         name: &Name,
         error: Error,
     ) -> Result<()> {
-        let (env, first_sent) = (&availability.env, self.first_sent.take());
+        let env = &availability.env;
+        let first_sent = self.first_sent.take();
         let stale = first_sent.is_some_and(|sent| env.now().since(sent) < STALE_CONNECTION_WINDOW);
         let deadline = self.deadline.unwrap_or(BootTime::NEVER);
         let elapsed = env.now().since(self.started);

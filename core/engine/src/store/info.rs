@@ -163,7 +163,8 @@ impl LockInfo {
         (waiters, waiter_count): (Vec<WaiterInfo>, u64),
     ) -> Self {
         let mut holders = holders.into_iter();
-        let (holder, others) = (holders.next(), holders.collect());
+        let holder = holders.next();
+        let others = holders.collect();
         Self { name: name.clone(), holder, others, holder_count, waiters, waiter_count }
     }
 

@@ -54,13 +54,15 @@ impl Listing {
             None => scan.await?,
         };
         names.retain(|name| Some(name) > after);
-        let (mut unread, mut locks) = (names.iter(), Vec::new());
+        let mut unread = names.iter();
+        let mut locks = Vec::new();
         while locks.len() < limit && unread.len() > 0 {
             let next = unread.by_ref().take(batch).cloned().collect();
             locks.extend(inspect(next).await?.into_iter().filter(LockInfo::is_in_use));
         }
         if locks.len() >= limit {
-            let (prefix, expires) = (prefix.to_owned(), env.now() + MAX_PAUSE);
+            let prefix = prefix.to_owned();
+            let expires = env.now() + MAX_PAUSE;
             *lock(&self.0) = Some(Remainder { prefix, after: after.cloned(), names, expires });
         }
         locks.truncate(limit);

@@ -29,7 +29,8 @@ impl ProviderCache {
     /// Returns the credentials for a new connection. The provider never runs on the watchdog thread.
     pub async fn get(&self, env: &Env, for_renewals: bool) -> Result<Credentials> {
         let (sender, receiver) = oneshot::channel();
-        let (task_env, provider) = (env.clone(), Arc::clone(&self.provider));
+        let task_env = env.clone();
+        let provider = Arc::clone(&self.provider);
         let last_provided = Arc::clone(&self.last_provided);
         env.spawn(Box::pin(async move {
             let deadline = task_env.now() + PROVIDER_TIMEOUT;

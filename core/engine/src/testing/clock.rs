@@ -114,7 +114,8 @@ impl TestClock {
 
 impl Clock for TestClock {
     fn timestamp(&self) -> Timestamp {
-        let (Timestamp { now, wall_us }, offset) = (self.real.timestamp(), self.offset());
+        let Timestamp { now, wall_us } = self.real.timestamp();
+        let offset = self.offset();
         Timestamp { now: now + offset, wall_us: wall_us + offset.as_micros() as u64 }
     }
 }

@@ -89,7 +89,8 @@ impl TestStore {
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for an invalid name.
     pub fn lose(&self, name: &str) -> Result<bool> {
-        let (name, watchdog) = (Name::from_caller(name)?, &self.runtime.watchdog);
+        let name = Name::from_caller(name)?;
+        let watchdog = &self.runtime.watchdog;
         let leases = watchdog.leases(|lease| lease.lease_ref().name == name);
         for lease in &leases {
             lease.cancel_min_hold();

@@ -70,7 +70,8 @@ impl AttemptTracker {
 
     fn release(&self, lease: LeaseRef, in_doubt: bool) {
         let retry_for = (lease.ttl + lease.lock_delay).max(MAX_SERVER_PAUSE);
-        let (store, keep_until) = (Arc::clone(&self.store), BootTime::default());
+        let store = Arc::clone(&self.store);
+        let keep_until = BootTime::default();
         self.reaper.enqueue(ReleaseJob {
             store,
             lease,

@@ -98,7 +98,8 @@ impl CircuitBreaker {
             Some(_) => return,
             none => Arc::clone(none.insert(Arc::default())),
         };
-        let (breaker, shutdown) = (Arc::downgrade(self), shutdown.clone());
+        let breaker = Arc::downgrade(self);
+        let shutdown = shutdown.clone();
         self.runtime.env.spawn(Box::pin(async move {
             let probes = run_unless(outage.ended(), probe(&breaker, &outage));
             let reason = match run_unless(shutdown.cancelled(), probes).await {
@@ -173,9 +174,11 @@ async fn probe(breaker: &Weak<CircuitBreaker>, outage: &Outage) {
     let parts =
         |it: Arc<CircuitBreaker>| (it.runtime.env.clone(), Arc::clone(&it.store), it.policy);
     let Some((env, store, policy)) = breaker.upgrade().map(parts) else { return };
-    let (mut probes, mut failures) = (FuturesUnordered::new(), 0_u32);
+    let mut probes = FuturesUnordered::new();
+    let mut failures = 0_u32;
     while breaker.strong_count() > 0 {
-        let (started, mut error) = (env.now(), None);
+        let started = env.now();
+        let mut error = None;
         probes.push(ping(&*store));
         let response = async {
             loop {

@@ -27,7 +27,8 @@ pub(crate) async fn release_or_keep(
     let keep = async |(lease, until): (&LeaseRef, &BootTime)| {
         // Derived from the old id, so that a retry recognizes its own earlier transfer.
         let attempt_id = AttemptId::from_bytes(lease.attempt_id.as_bytes().map(|byte| !byte));
-        let (ttl, lock_delay) = (until.since(now), Duration::ZERO);
+        let ttl = until.since(now);
+        let lock_delay = Duration::ZERO;
         let to = LeaseRef { attempt_id, ttl, lock_delay, ..lease.clone() };
         match store.transfer(&TransferRequest { from: lease.attempt_id, to, resumer: None }).await?
         {
@@ -39,7 +40,8 @@ pub(crate) async fn release_or_keep(
     let (kept, released) =
         try_join(try_join_all(kept.into_iter().map(keep)), store.release(&released, in_doubt))
             .await?;
-    let (mut kept, mut released) = (kept.into_iter(), released.into_iter());
+    let mut kept = kept.into_iter();
+    let mut released = released.into_iter();
     let next = |until: &BootTime| if now < *until { kept.next() } else { released.next() };
     Ok(keep_until.iter().filter_map(next).collect())
 }

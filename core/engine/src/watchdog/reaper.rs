@@ -238,10 +238,10 @@ async fn release_batch(shared: &Shared, jobs: Vec<Job>) {
     let env = &shared.env;
     let (mut keys, jobs): (Vec<JobKey>, Vec<ReleaseJob>) = jobs.into_iter().unzip();
     let Some(ReleaseJob { store, in_doubt, granted, .. }) = jobs.first() else { return };
-    let expiry = match store.capabilities().unrenewed_leases_expire {
-        true => env.now() + jobs.iter().map(|job| job.retry_for).max().unwrap_or_default(),
-        // Such a store reports success once the session has ended.
-        false => BootTime::NEVER,
+    let expiry = if store.capabilities().unrenewed_leases_expire {
+        env.now() + jobs.iter().map(|job| job.retry_for).max().unwrap_or_default()
+    } else {
+        BootTime::NEVER
     };
     let leases: Vec<LeaseRef> = jobs.iter().map(|job| job.lease.clone()).collect();
     let keep_until: Vec<_> = jobs.iter().map(|job| job.keep_until).collect();

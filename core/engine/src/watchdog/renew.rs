@@ -55,7 +55,8 @@ impl Watchdog {
         options: &LockOptions,
     ) -> Arc<LeaseState> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let (env, store) = (self.env.clone(), Arc::clone(store));
+        let env = self.env.clone();
+        let store = Arc::clone(store);
         let lease = Arc::new(LeaseState::new(id, env, store, lease_ref, grant, options));
         let renew_at = self.next_renewal(self.env.now(), options.ttl).min(grant.renew_by);
         self.watch(&lease, renew_at);
@@ -88,7 +89,8 @@ impl Watchdog {
         self.unregister(lease);
         let lost = lease.lose(reason);
         if lost && reason != LostReason::Shutdown {
-            let (name, fencing_token) = (lease.lease_ref().name.clone(), lease.fencing_token());
+            let name = lease.lease_ref().name.clone();
+            let fencing_token = lease.fencing_token();
             self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost"));
         }
         lost
@@ -132,7 +134,8 @@ impl Watchdog {
 
     /// Renews a lease now, and waits for the response at most until its deadline.
     pub(crate) async fn renew_now(self: &Arc<Self>, lease: &Arc<LeaseState>) -> Result<()> {
-        let (sent, request) = (self.env.now(), lease.request());
+        let sent = self.env.now();
+        let request = lease.request();
         let deadline = lease.deadline().min(sent + REQUEST_TIMEOUT);
         // Even a request that gets no response may extend the lease in the store.
         let confirmed_ttl = lease.take_confirmed_ttl();
@@ -169,7 +172,8 @@ impl Watchdog {
         entry.renew_at = renew_at.filter(|_| lease.renews()).unwrap_or(entry.renew_at);
         let due = entry.renew_at.min(lease.deadline());
         schedule.set_due(&lease.id(), due);
-        let (spawn, wake) = (schedule.needs_task(), schedule.needs_wakeup(now));
+        let spawn = schedule.needs_task();
+        let wake = schedule.needs_wakeup(now);
         drop(schedule);
         if spawn {
             self.env.spawn_watchdog(Box::pin(Arc::clone(self).run()));
@@ -193,7 +197,8 @@ impl Watchdog {
 
     /// Returns the leases to renew, and those whose deadline has passed.
     fn take_due(&self, now: BootTime) -> (Vec<Arc<LeaseState>>, Vec<Arc<LeaseState>>) {
-        let (mut renewals, mut overdue) = (Vec::new(), Vec::new());
+        let mut renewals = Vec::new();
+        let mut overdue = Vec::new();
         let mut schedule = lock(&self.schedule);
         for id in schedule.take_due(now) {
             let Some(Entry { lease, renew_at }) = schedule.get_mut(&id) else { continue };

@@ -151,9 +151,12 @@ impl LeaseState {
             renew_by: BootTime::NEVER,
             in_doubt: self.is_in_doubt(),
         };
-        let (ttl, renew, owner) = (self.ttl(), self.renews(), self.owner);
+        let ttl = self.ttl();
+        let renew = self.renews();
+        let owner = self.owner;
         let options = LockOptions { ttl, renew, owner, ..LockOptions::default() };
-        let (env, store) = (self.env.clone(), Arc::clone(&self.store));
+        let env = self.env.clone();
+        let store = Arc::clone(&self.store);
         Self {
             hold_deadline: AtomicU64::new(self.hold_deadline().as_nanos()),
             keep_until: AtomicU64::new(self.keep_until().as_nanos()),

@@ -26,7 +26,8 @@ pub(crate) struct Verifier {
 
 impl Verifier {
     pub(crate) fn new(runtime: &Arc<Runtime>, store: &Arc<dyn Store>) -> Arc<Self> {
-        let (runtime, store) = (Arc::clone(runtime), Arc::clone(store));
+        let runtime = Arc::clone(runtime);
+        let store = Arc::clone(store);
         Arc::new(Self { runtime, store, requests: AtomicUsize::new(0) })
     }
 
@@ -40,7 +41,8 @@ impl Verifier {
     async fn run(self: Arc<Self>) {
         let Runtime { env, watchdog, .. } = &*self.runtime;
         let mut backoff = Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
-        let (mut seen, mut unverified) = (0, Vec::new());
+        let mut seen = 0;
+        let mut unverified = Vec::new();
         loop {
             // A response may have come from the server that a later failover replaced.
             let requests = self.requests.load(Ordering::SeqCst);
@@ -66,7 +68,8 @@ impl Verifier {
         if leases.is_empty() {
             return Vec::new();
         }
-        let (ttl, lock_delay) = (Duration::ZERO, Duration::ZERO);
+        let ttl = Duration::ZERO;
+        let lock_delay = Duration::ZERO;
         let requests: Vec<_> =
             leases.iter().map(|lease| LeaseRef { ttl, lock_delay, ..lease.request() }).collect();
         let renewal = timeout_at(env, env.now() + REQUEST_TIMEOUT, self.store.renew(&requests));

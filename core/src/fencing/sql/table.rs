@@ -122,7 +122,8 @@ impl FencingTable {
     }
 
     fn create_table(&self) -> String {
-        let (table, bounds) = (&self.name, bounds("fence", 1));
+        let table = &self.name;
+        let bounds = bounds("fence", 1);
         match self.vendor {
             Vendor::Sqlite | Vendor::Postgres => format!(
                 "CREATE TABLE IF NOT EXISTS {table} \
@@ -150,7 +151,8 @@ impl FencingTable {
     /// the 0 of a lease without a token.
     #[must_use]
     pub fn validate(&self) -> Vec<String> {
-        let (table, [resource, fencing_token]) = (&self.name, self.style.markers());
+        let table = &self.name;
+        let [resource, fencing_token] = self.style.markers();
         match self.vendor {
             Vendor::Sqlite | Vendor::Postgres => {
                 let row = if self.uses_search_path() {

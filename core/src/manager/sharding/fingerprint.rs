@@ -46,7 +46,8 @@ impl Fingerprint {
         } else if found.shards.is_empty() {
             "was removed from its shard list".to_owned()
         } else if found.shards != self.shards {
-            let (found, own) = (&found.shards, &self.shards);
+            let found = &found.shards;
+            let own = &self.shards;
             format!("belongs to the shard list {found:?}, but this client's list is {own:?}")
         } else if found.shard != self.shard {
             format!("has the URL of shard {}", quote_truncated(&found.shard))

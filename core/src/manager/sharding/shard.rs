@@ -59,7 +59,8 @@ impl Shard {
             })
             .collect();
         let shard = |own: &Member| {
-            let (group, checked_at) = (Arc::clone(&group), ForkSafeOnce::new());
+            let group = Arc::clone(&group);
+            let checked_at = ForkSafeOnce::new();
             (own.fingerprint.shard.clone(), Arc::new(Self { own: own.clone(), group, checked_at }))
         };
         group.iter().map(shard).collect()
@@ -74,7 +75,8 @@ impl Shard {
     async fn verify_for(&self, purpose: Purpose) -> Result<()> {
         let Ok(checked_at) =
             self.checked_at.get_or_try_init(|| Ok::<_, Infallible>(Mutex::default()));
-        let (now, last) = (self.own.client.env()?.now(), *lock(&checked_at));
+        let now = self.own.client.env()?.now();
+        let last = *lock(&checked_at);
         if last.is_some_and(|last| now.since(last) < CHECK_INTERVAL) {
             return Ok(());
         }

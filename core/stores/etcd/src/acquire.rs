@@ -126,9 +126,10 @@ impl EtcdStore {
                 Ok(PutResult::Response(response)) => response,
                 Ok(PutResult::Ended) => return Ok(None),
                 Ok(PutResult::SessionMissing) => {
-                    match self.drop_ended_sessions(requests, &attempts).await? {
-                        true => continue,
-                        false => return Ok(None),
+                    if self.drop_ended_sessions(requests, &attempts).await? {
+                        continue;
+                    } else {
+                        return Ok(None);
                     }
                 }
                 Err(error) => {
@@ -216,8 +217,10 @@ impl EtcdStore {
         wait_key: impl Fn(&AcquireRequest) -> Option<String>,
     ) -> Txn {
         let absent = |key: String| Compare::create_revision(key, CompareOp::Equal, 0);
-        let (mut conditions, mut puts) = (Vec::new(), Vec::new());
-        let (mut read_after, mut read_otherwise) = (Vec::new(), Vec::new());
+        let mut conditions = Vec::new();
+        let mut puts = Vec::new();
+        let mut read_after = Vec::new();
+        let mut read_otherwise = Vec::new();
         for (request, attempt) in requests.iter().zip(attempts) {
             let read_lock = self.keys.read_lock(&request.name, None);
             read_after.push(match (when, attempt.create_revision) {

@@ -27,7 +27,9 @@ pub(super) struct Attempt {
 
 impl Attempt {
     pub(super) fn new(key: String, key_id: Option<u64>, session: Arc<Session>) -> Self {
-        let (origin, wait_key, create_revision) = (Arc::clone(&session), None, None);
+        let origin = Arc::clone(&session);
+        let wait_key = None;
+        let create_revision = None;
         Self {
             key,
             key_id,

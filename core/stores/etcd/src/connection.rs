@@ -107,7 +107,8 @@ impl Pool {
     {
         let silence = if self.role == Role::Renewal { RENEWAL_SILENCE } else { REQUEST_SILENCE };
         // A single member is tried twice, because its connection may have been closed while idle.
-        let (mut tries_left, mut timeout) = (self.url.endpoints.len().max(2), silence);
+        let mut tries_left = self.url.endpoints.len().max(2);
+        let mut timeout = silence;
         loop {
             let (generation, connecting) = self.current()?;
             let (error, sent) = match connecting.await {
@@ -140,7 +141,8 @@ impl Pool {
     ) -> Result<T> {
         /// A member can respond to some requests and lose others, for example in an election.
         const MAX_ROUNDS: u32 = 4;
-        let (mut request, endpoint) = (pin!(request), self.endpoint(generation));
+        let mut request = pin!(request);
+        let endpoint = self.endpoint(generation);
         for _ in 0..MAX_ROUNDS {
             let responses = connection.responses.load(Ordering::Relaxed);
             if let Some(result) =
@@ -204,7 +206,8 @@ impl Pool {
         let mut state = lock(&self.state);
         if state.generation == generation {
             state.generation += 1;
-            let (error, next) = (error.clone(), self.endpoint(state.generation).to_owned());
+            let error = error.clone();
+            let next = self.endpoint(state.generation).to_owned();
             self.env.log(move || tracing::warn!(%error, next, "request failed; reconnecting"));
             abandon(state.connection.take());
         }

@@ -64,7 +64,8 @@ impl EtcdStore {
         let ttls: BTreeMap<_, _> = sessions.into_iter().zip(ttls).collect();
         let describe = |contender: &&Contender| {
             let ttl = ttls[&contender.lease_id].map(|ttl| ttl + Duration::from_secs(1));
-            let (mode, fencing_token) = (contender.mode, issued_token(contender.fencing_token()));
+            let mode = contender.mode;
+            let fencing_token = issued_token(contender.fencing_token());
             let mut holder = HolderInfo::foreign(ttl, FOREIGN_NOTE);
             holder.mode = mode;
             holder.fencing_token = fencing_token;
@@ -93,7 +94,8 @@ impl EtcdStore {
         let start = format!("{}{prefix}", self.keys.prefix).into_bytes();
         // UTF-8 has no byte 0xFF, so this is above every name with the prefix.
         let end = [&start[..], &[0xFF]].concat();
-        let (mut from, mut names) = ([&start[..], &[0]].concat(), BTreeSet::new());
+        let mut from = [&start[..], &[0]].concat();
+        let mut names = BTreeSet::new();
         loop {
             let options =
                 GetOptions::new().with_range(end.clone()).with_keys_only().with_limit(LIST_PAGE);

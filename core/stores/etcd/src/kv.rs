@@ -37,14 +37,15 @@ fn version_of(key: Option<&KeyValue>) -> u64 {
 impl EtcdStore {
     async fn to_entry(&self, key: Option<KeyValue>) -> Result<Option<KvEntry>> {
         let Some(key) = key else { return Ok(None) };
-        let (version, remaining_ttl) =
-            (key.mod_revision().cast_unsigned(), self.time_to_live(key.lease()).await?);
+        let version = key.mod_revision().cast_unsigned();
+        let remaining_ttl = self.time_to_live(key.lease()).await?;
         Ok(Some(KvEntry { value: key.into_key_value().1, version, remaining_ttl }))
     }
 
     async fn list_entries(&self, prefix: &str) -> Result<Vec<(Name, KvEntry)>> {
         let root = self.keys.kv_prefix();
-        let (mut from, mut entries) = (format!("{root}{prefix}").into_bytes(), Vec::new());
+        let mut from = format!("{root}{prefix}").into_bytes();
+        let mut entries = Vec::new();
         // UTF-8 has no byte 0xFF, so this is above every name with the prefix.
         let end = [&from[..], &[0xFF]].concat();
         let name_of = |key: &KeyValue| Name::new(key.key_str().ok()?.strip_prefix(&root)?).ok();
@@ -70,20 +71,23 @@ impl EtcdStore {
         ttl: Option<Duration>,
     ) -> Result<(bool, Option<KvEntry>)> {
         KvEntry::validate(name, value)?;
-        let (key, deletes) = (self.keys.kv(name), ttl == Some(Duration::ZERO));
+        let key = self.keys.kv(name);
+        let deletes = ttl == Some(Duration::ZERO);
         let lease_id = match ttl.filter(|_| !deletes) {
             Some(ttl) => grant(Arc::clone(&self.requests), whole_seconds(ttl), false).await?.id,
             None => 0,
         };
-        let write = match deletes {
-            true => TxnOp::delete(key.clone(), None),
-            false => TxnOp::put(key.clone(), value, Some(PutOptions::new().with_lease(lease_id))),
+        let write = if deletes {
+            TxnOp::delete(key.clone(), None)
+        } else {
+            TxnOp::put(key.clone(), value, Some(PutOptions::new().with_lease(lease_id)))
         };
         let get = || TxnOp::get(key.clone(), None);
         let unchanged = Compare::mod_revision(key.clone(), CompareOp::Equal, version.cast_signed());
         let txn = Txn::new().when([unchanged]).and_then([get(), write]).or_else([get()]);
         let response = self.requests.call_once(|client| send_txn(client, txn.clone())).await?;
-        let (written, previous) = (response.succeeded(), reads(&response).flatten().next());
+        let written = response.succeeded();
+        let previous = reads(&response).flatten().next();
         let unused_lease =
             if written { previous.as_ref().map_or(0, KeyValue::lease) } else { lease_id };
         if unused_lease != 0 {
@@ -130,7 +134,8 @@ impl KvStore for EtcdStore {
             if version_of(key.as_ref()) != version {
                 return Ok(WatchResponse::Changed(self.to_entry(key).await?));
             }
-            let (until, mut watches) = (self.env.now() + duration, lock(&self.kv_watches));
+            let until = self.env.now() + duration;
+            let mut watches = lock(&self.kv_watches);
             match watches.get_mut(name) {
                 Some(current) => *current = until.max(*current),
                 None => {

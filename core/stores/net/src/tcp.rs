@@ -71,7 +71,8 @@ struct AddressGuard<'a> {
 impl Drop for AddressGuard<'_> {
     fn drop(&mut self) {
         if self.failed {
-            let (next, relaxed) = (self.index.wrapping_add(1), Ordering::Relaxed);
+            let next = self.index.wrapping_add(1);
+            let relaxed = Ordering::Relaxed;
             let _ = self.preferred.compare_exchange(self.index, next, relaxed, relaxed);
         }
     }
@@ -146,7 +147,8 @@ mod tests {
         let dead = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
         rustix::net::bind(&dead, &"127.0.0.1:0".parse::<SocketAddr>().unwrap()).unwrap();
         rustix::net::listen(&dead, 0).unwrap();
-        let (dead, good) = (TcpListener::from(dead), TcpListener::bind("127.0.0.1:0").unwrap());
+        let dead = TcpListener::from(dead);
+        let good = TcpListener::bind("127.0.0.1:0").unwrap();
         let addresses = [dead.local_addr().unwrap(), good.local_addr().unwrap()];
         let brief = Duration::from_millis(100);
         let fill = || std::net::TcpStream::connect_timeout(&addresses[0], brief).ok();

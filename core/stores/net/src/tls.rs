@@ -147,7 +147,8 @@ impl ServerCertVerifier for Verifier {
         if self.mode == TlsVerify::None || self.certificates.contains(certificate) {
             return Ok(ServerCertVerified::assertion());
         }
-        let (parsed, algorithms) = (ParsedCertificate::try_from(certificate)?, self.algorithms.all);
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        let algorithms = self.algorithms.all;
         verify_server_cert_signed_by_trust_anchor(
             &parsed,
             &self.roots,

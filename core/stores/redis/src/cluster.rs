@@ -101,11 +101,14 @@ impl Cluster {
             groups.entry(node.address.clone()).or_insert((node, Vec::new())).1.push(command);
         }
         let send = |(node, group): (Arc<Node>, Vec<Pending>)| {
-            let (role, commands) = (batch.role, batch.commands_of(&group));
+            let role = batch.role;
+            let commands = batch.commands_of(&group);
             async move { (node.transport.send(role, commands).await, node, group) }
         };
         let mut requests: FuturesUnordered<_> = groups.into_values().map(send).collect();
-        let (sent, mut deadline, mut again) = (self.env.now(), BootTime::NEVER, Vec::new());
+        let sent = self.env.now();
+        let mut deadline = BootTime::NEVER;
+        let mut again = Vec::new();
         // The clock starts once there is a reply to deliver.
         if batch.replies.iter().any(|it| !is_error(it)) {
             deadline = sent + batch.grace;

@@ -150,7 +150,8 @@ fn position(
     interval: Duration,
     poll_interval: impl Fn(bool, bool) -> Duration,
 ) -> (bool, Duration) {
-    let (is_head, foreign) = (*is_head == Value::Int(1), *foreign == Value::Int(1));
+    let is_head = *is_head == Value::Int(1);
+    let foreign = *foreign == Value::Int(1);
     let delay = rules::retry_delay(is_head, duration(expires_in), interval);
     (is_head, delay.min(poll_interval(is_head, foreign)))
 }
@@ -186,7 +187,8 @@ fn holder(value: &Value) -> Option<HolderInfo> {
     let [held_as, token, store_ttl, lock_delay, provisional, client] = list(value)? else {
         return None;
     };
-    let ((client_info, owner), store_ttl) = (decode_client(client), duration(store_ttl)?);
+    let (client_info, owner) = decode_client(client);
+    let store_ttl = duration(store_ttl)?;
     let mut holder = HolderInfo::default();
     holder.mode = mode(held_as)?;
     holder.fencing_token = issued_token(int(token)?);

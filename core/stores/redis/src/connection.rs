@@ -96,7 +96,8 @@ impl Connection {
 
     /// Returns whether the connection is worth using, and closes it if not.
     pub(super) async fn is_usable(&self) -> bool {
-        let (env, activity) = (&self.endpoint.env, self.activity());
+        let env = &self.endpoint.env;
+        let activity = self.activity();
         let alive = match activity.unanswered_since {
             _ if self.closed.is_cancelled() => false,
             // The watchdog keeps waiting for a late renewal while it sends the next one.

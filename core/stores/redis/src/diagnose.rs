@@ -203,7 +203,8 @@ pub(crate) async fn check_scripts(
         (name, eval)
     };
     // If EVAL or the keys are forbidden, every other command would seem to be.
-    let (mut eval, mut evalsha) = (cmd("EVAL"), cmd("EVALSHA"));
+    let mut eval = cmd("EVAL");
+    let mut evalsha = cmd("EVALSHA");
     eval.arg(("return 0", keys.len())).arg(keys);
     evalsha.arg(("0".repeat(40), keys.len())).arg(keys);
     if !check_commands(transport, vec![("EVAL on a lock's keys", eval)], findings).await? {

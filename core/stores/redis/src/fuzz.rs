@@ -30,7 +30,8 @@ struct Playback {
 
 /// Shared by all inputs, because hashing the scripts is slow.
 static STORE: LazyLock<(Arc<Playback>, Arc<dyn QueueBackend>)> = LazyLock::new(|| {
-    let (server, env) = (Arc::new(Playback::default()), leasehold_engine::raw::default_env());
+    let server = Arc::new(Playback::default());
+    let env = leasehold_engine::raw::default_env();
     let store = super::open(server.clone(), &env.expect("threads start"), &RedisConfig::default());
     store.subscribe(Arc::downgrade(&server) as _);
     (server, store)
@@ -80,7 +81,8 @@ pub(crate) fn parse_replies(text: &str) -> Vec<Value> {
 
 async fn call(store: &dyn QueueBackend, operation: &str, sent: &str) -> Result<()> {
     let request = request()?;
-    let (name, lease) = (&request.name.clone(), LeaseRef::of(&request));
+    let name = &request.name.clone();
+    let lease = LeaseRef::of(&request);
     let kv = store.kv().expect("Redis has entries");
     match operation {
         "acquire" => match store.acquire(&[request], BatchMode::Independent).await?[..] {
@@ -111,7 +113,9 @@ async fn call(store: &dyn QueueBackend, operation: &str, sent: &str) -> Result<(
         "waits" => drop(store.wait_graph().expect("Redis has one").edges(Owner::from_id(1)).await?),
         "get" => assert!(kv.get(name).await?.is_none_or(|entry| entry.version > 0)),
         "rate" => {
-            let (name, algorithm, id) = (name.clone(), RateAlgorithm::default(), String::new());
+            let name = name.clone();
+            let algorithm = RateAlgorithm::default();
+            let id = String::new();
             let request = RateRequest {
                 name,
                 operation: leasehold_engine::raw::RateOperation::Take,

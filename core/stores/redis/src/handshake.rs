@@ -94,7 +94,9 @@ impl Handshake<'_> {
         let activity = Arc::<Mutex<Activity>>::default();
         let stream = Monitored { stream, env: env.clone(), activity: Arc::clone(&activity) };
         let subscription = self.subscription.filter(|_| protocol == Protocol::Resp3);
-        let (info, options, sent) = (self.info(protocol), options(subscription), env.now());
+        let info = self.info(protocol);
+        let options = options(subscription);
+        let sent = env.now();
         let opened = MultiplexedConnection::new_with_config(&info, stream, options).await;
         let (mut redis, driver) = opened.map_err(|error| self.rejection(&error))?;
         let mut connection =
@@ -104,8 +106,8 @@ impl Handshake<'_> {
         let replies = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await;
         let replies = replies.map_err(|error| self.rejection(&error))?;
         env.record_server_reply();
-        // With RESP3, the handshake has taken two round trips.
-        connection.set_round_trip_time(env.now().since(sent) / (protocol as u32 - 1));
+        let round_trips = if protocol == Protocol::Resp3 { 2 } else { 1 };
+        connection.set_round_trip_time(env.now().since(sent) / round_trips);
         for (index, reply) in replies.iter().enumerate() {
             match reply {
                 Value::ServerError(error) => return Err(self.server_rejection(error)),
@@ -132,7 +134,8 @@ impl Handshake<'_> {
     }
 
     fn commands(&self, protocol: Protocol, subscription: Option<&Subscription>) -> Pipeline {
-        let (config, mut pipeline) = (&self.endpoint.config, Pipeline::new());
+        let config = &self.endpoint.config;
+        let mut pipeline = Pipeline::new();
         match (protocol, &self.credentials) {
             // The crate does not expose the reply to its own HELLO.
             (Protocol::Resp3, _) => pipeline.cmd("HELLO").arg(3).arg("SETNAME").arg("leasehold"),
@@ -171,9 +174,10 @@ impl Handshake<'_> {
             return Rejection::Unsupported(Error::new(ErrorKind::Unsupported, message));
         }
         // In each of these cases, the server closes the connection without an explanation.
-        let hint = match url.starts_with("rediss") {
-            true => "it may be full (maxclients), or require a client certificate (ssl_certfile)",
-            false => "if it requires TLS, use rediss://",
+        let hint = if url.starts_with("rediss") {
+            "it may be full (maxclients), or require a client certificate (ssl_certfile)"
+        } else {
+            "if it requires TLS, use rediss://"
         };
         let proxy_hint = if *database > 0 { "; a proxy may allow only database 0" } else { "" };
         let message = format!("{url} did not complete the handshake; {hint}{proxy_hint}");

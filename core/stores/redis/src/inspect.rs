@@ -30,7 +30,8 @@ impl RedisStore {
 
     /// Returns the names in the keys that match `pattern`, in order. This scans the whole database.
     pub(super) async fn scan_names(&self, pattern: &str) -> Result<BTreeSet<Name>> {
-        let (mut cursor, mut names) = ("0".to_owned(), BTreeSet::new());
+        let mut cursor = "0".to_owned();
+        let mut names = BTreeSet::new();
         loop {
             let mut scan = cmd("SCAN");
             scan.arg((&cursor, "MATCH", pattern, "COUNT", SCAN_COUNT));

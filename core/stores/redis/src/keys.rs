@@ -221,7 +221,9 @@ fn tag_of(key: &str) -> &'static str {
     const ALPHABET: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
     static TAGS: OnceBox<Vec<[u8; 4]>> = OnceBox::new();
     let tags = TAGS.get_or_init(|| {
-        let (mut tags, mut missing, mut number) = (vec![[0; 4]; SLOTS], SLOTS, 0);
+        let mut tags = vec![[0; 4]; SLOTS];
+        let mut missing = SLOTS;
+        let mut number = 0;
         while missing > 0 {
             let digit = |shift: usize| ALPHABET[(number >> shift) % 32];
             let tag = [digit(15), digit(10), digit(5), digit(0)];
@@ -271,8 +273,8 @@ mod tests {
     fn all_keys_of_a_name_share_its_prefix_and_slot() {
         for text in ["a", "{", "}", "{}", "{a}", "x{y}z", "}{", "}:a:b", "日本", "a b\r\n"] {
             for prefix in ["", "p:"] {
-                let (layout, name) =
-                    (layout(prefix, Dialect::Plain, None), Name::new(text).unwrap());
+                let layout = layout(prefix, Dialect::Plain, None);
+                let name = Name::new(text).unwrap();
                 for key in layout.script_keys(&name).chain(layout.kv_keys(&name)) {
                     let key = key.to_string();
                     assert!(key.starts_with(prefix), "{key}");
@@ -292,7 +294,8 @@ mod tests {
     #[test]
     fn a_dialect_uses_the_keys_of_its_library() {
         let keys = |prefix, dialect, dual| {
-            let (layout, name) = (layout(prefix, dialect, dual), Name::new("n").unwrap());
+            let layout = layout(prefix, dialect, dual);
+            let name = Name::new("n").unwrap();
             let mut keys: Vec<_> = layout.script_keys(&name).map(|key| key.to_string()).collect();
             keys.retain(|key| !key.contains(INTERNAL));
             keys.join(" ")

@@ -52,7 +52,8 @@ impl KvStore for RedisStore {
         Box::pin(async move {
             self.negotiate(Some("listing key-value entries")).await?;
             let names = Vec::from_iter(self.scan_names(&self.keys.kv_pattern(prefix)).await?);
-            let (script, mut entries) = (&self.scripts.kv_watch, Vec::new());
+            let script = &self.scripts.kv_watch;
+            let mut entries = Vec::new();
             for names in names.chunks(LIST_PAGE) {
                 let calls: Vec<_> = names.iter().map(|name| self.read_invocation(name)).collect();
                 let replies =

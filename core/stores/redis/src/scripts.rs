@@ -41,7 +41,8 @@ impl Scripts {
     pub(super) fn new(config: &RedisConfig) -> Self {
         let clock = config.clock.unwrap_or(SERVER_CLOCK);
         let common = include_str!("lua/common.lua").replace(SERVER_CLOCK, clock);
-        let (layout, dual) = (config.dialect.layout(), config.dual.map_or("", |it| it.name()));
+        let layout = config.dialect.layout();
+        let dual = config.dual.map_or("", |it| it.name());
         let dual_layout = config.dual.map_or("false".to_owned(), |it| format!("'{}'", it.layout()));
         let settings =
             format!("local LAYOUT, DUAL, DUAL_LAYOUT = '{layout}', '{dual}', {dual_layout}\n");

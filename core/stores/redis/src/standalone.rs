@@ -253,8 +253,8 @@ impl Slot {
     async fn open(&self, deadline: BootTime) -> Result<Connection> {
         let Self { endpoint, role, .. } = self;
         let open = async {
-            let (credentials, subscription) =
-                (endpoint.credentials(*role).await?, self.subscription.get());
+            let credentials = endpoint.credentials(*role).await?;
+            let subscription = self.subscription.get();
             Handshake { endpoint, role: *role, subscription, credentials }.run().await
         };
         let open = run_unless(endpoint.connector.replaced().cancelled_owned(), open);

@@ -63,7 +63,8 @@ fn without_notifications(mut capabilities: Capabilities) -> Capabilities {
 
 impl RedisStore {
     pub(super) fn new(transport: Arc<dyn Transport>, env: &Env, config: &RedisConfig) -> Self {
-        let (keys, notifications) = (KeyLayout::new(config), Notifications::new(&*transport));
+        let keys = KeyLayout::new(config);
+        let notifications = Notifications::new(&*transport);
         let channel = keys.channel(env.attempt_id());
         let pubsub = transport.subscribe(&channel, Arc::clone(&notifications) as _);
         let mut capabilities = Capabilities::of_queue_store("redis", false, FAULT_TOLERANCE);

@@ -124,7 +124,8 @@ impl RedisUrl {
         if url.fragment().is_some() {
             return Err(invalid("cannot have a fragment (write %23 for a '#')"));
         }
-        let ((host, port), (username, password)) = (address(url)?, credentials(url, "Redis")?);
+        let (host, port) = address(url)?;
+        let (username, password) = credentials(url, "Redis")?;
         let (topology, database) = parse_path(url)?;
         let mut parsed = Self {
             tls: matches!(split_scheme(url.scheme()).0, "rediss" | "valkeys"),
@@ -253,10 +254,7 @@ pub(super) fn parse_address(text: &str) -> Option<Address> {
 }
 
 pub(super) fn format_address((host, port): &Address) -> String {
-    match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
-    }
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Returns the topology, and the database if the path names one.

@@ -66,7 +66,8 @@ impl WaitForGraph for RedisStore {
                     decode("inspect", reply, |it| codec::lock_info(&name, it))?;
                 let Some(waiter) = lock.waiters.pop() else { continue };
                 let holders = lock.holder.into_iter().chain(lock.others).collect();
-                let (mode, client_info) = (waiter.mode, waiter.client_info);
+                let mode = waiter.mode;
+                let client_info = waiter.client_info;
                 edges.push(WaitEdge { name, attempt, mode, priority, client_info, holders });
             }
             Ok(edges)
@@ -76,7 +77,8 @@ impl WaitForGraph for RedisStore {
     fn remove_edge(&self, owner: Owner, attempt: AttemptId, name: &Name) {
         let mut remove = cmd("ZREM");
         remove.arg((self.keys.waits_key(owner), index_entry(attempt, name)));
-        let (env, transport) = (self.env.clone(), std::sync::Arc::clone(&self.transport));
+        let env = self.env.clone();
+        let transport = std::sync::Arc::clone(&self.transport);
         self.env.spawn(Box::pin(async move {
             timeout_at(&env, env.now() + REQUEST_TIMEOUT, query(&*transport, remove)).await;
         }));

@@ -67,7 +67,8 @@ impl Database {
         requests: Vec<AcquireRequest>,
     ) -> Result<Vec<AcquireResponse>> {
         let mut responses = Vec::with_capacity(requests.len());
-        let (first, channel) = (&requests[0], self.notifier.channel());
+        let first = &requests[0];
+        let channel = self.notifier.channel();
         let may_be_unused = (first.mode, first.token_count()) == (LockMode::Exclusive, 1)
             && !self.notifier.has_waiters(&first.name);
         if may_be_unused {

@@ -122,8 +122,10 @@ impl Database {
             impl Fn(&mut LockRows, Timestamp, &mut Vec<HandOff>) -> Result<T> + Send + Sync + 'static,
         >,
     ) -> Result<Response<Outcome<T>>> {
-        let (connector, own_channel) = (Arc::clone(&self.connector), self.notifier.own_channel);
-        let (sql, &Plan { queues, urgency, must_be_durable, .. }) = (&connector.sql, plan);
+        let connector = Arc::clone(&self.connector);
+        let own_channel = self.notifier.own_channel;
+        let sql = &connector.sql;
+        let &Plan { queues, urgency, must_be_durable, .. } = plan;
         let mut reads = Vec::new();
         for (name, limit) in limits.iter().filter(|(_, limit)| **limit > 0) {
             reads.push(sql.read_head(name, *limit, &plan.locks[name]));
@@ -134,7 +136,8 @@ impl Database {
         // The second try of a renewal must not wait for the first, whose connection may be dead.
         let locked_rows = if queues == Queues::None { &[] } else { &names[..] };
         let decide = move |rows| {
-            let (sql, (mut locks, at)) = (&connector.sql, LockRows::parse(rows)?);
+            let sql = &connector.sql;
+            let (mut locks, at) = LockRows::parse(rows)?;
             if locks.0.len() != limits.len() {
                 return Err(row_was_deleted());
             }

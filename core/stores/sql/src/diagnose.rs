@@ -34,9 +34,11 @@ pub(super) async fn diagnose(
     connector: &Arc<Connector>,
     findings: &mut Vec<Finding>,
 ) -> Result<()> {
-    let (owned, (sender, receiver)) = (Arc::clone(connector), oneshot::channel());
+    let owned = Arc::clone(connector);
+    let (sender, receiver) = oneshot::channel();
     connector.env.spawn(Box::pin(async move {
-        let (env, mut findings) = (&owned.env, Vec::new());
+        let env = &owned.env;
+        let mut findings = Vec::new();
         let result =
             timeout_at(env, env.now() + DIAGNOSIS_TIMEOUT, run(&owned, &mut findings)).await;
         let _ = sender.send((findings, result));
@@ -169,10 +171,10 @@ impl Checks<'_> {
     async fn missing_table(&mut self, table: &str) -> Finding {
         let url = &self.connector.sql.url;
         let schema = url.schema_or_default();
-        let if_may_create = match self.postgres {
-            true => format!("SELECT 1 WHERE has_schema_privilege('{schema}', 'CREATE')"),
-            // Preparing a statement checks its privileges without running it.
-            false => format!("PREPARE probe FROM 'CREATE TABLE {table} (x INT)'; SELECT 1"),
+        let if_may_create = if self.postgres {
+            format!("SELECT 1 WHERE has_schema_privilege('{schema}', 'CREATE')")
+        } else {
+            format!("PREPARE probe FROM 'CREATE TABLE {table} (x INT)'; SELECT 1")
         };
         let (severity, consequence) = match self.query(&if_may_create).await {
             Ok(rows) if !rows.is_empty() => (Severity::Info, "; it will be created on first use"),
@@ -215,7 +217,8 @@ impl Checks<'_> {
     async fn durability(&mut self) -> Result<Option<Finding>> {
         let (sql, safe) =
             if self.postgres { (POSTGRES_NOT_DURABLE, "on") } else { (MYSQL_NOT_DURABLE, "1") };
-        let (mut found, mut names) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut names = Vec::new();
         for row in self.query(sql).await? {
             let [Some(name), Some(value)] = &row[..] else { return Err(unexpected_row()) };
             found.push(format!("{name} is {value}"));
@@ -230,12 +233,13 @@ impl Checks<'_> {
     }
 
     async fn replication(&mut self) -> Result<Option<Finding>> {
-        let (replicas, remedy) = match self.postgres {
-            true => (
+        let (replicas, remedy) = if self.postgres {
+            (
                 self.query(POSTGRES_ASYNC_REPLICAS).await?,
                 "fail over only to a synchronous standby (synchronous_standby_names)",
-            ),
-            false => (self.mysql_async_replicas().await?, "use semisynchronous replication"),
+            )
+        } else {
+            (self.mysql_async_replicas().await?, "use semisynchronous replication")
         };
         Ok((!replicas.is_empty()).then(|| {
             let message = format!(
@@ -271,8 +275,8 @@ impl Checks<'_> {
     /// Sends a notification between two connections. A pooler in transaction mode drops it.
     async fn notifications(&mut self) -> Result<Option<Finding>> {
         let Connector { env, sql, .. } = self.connector;
-        let (arrived, channel) =
-            (Arc::new(Notify::new()), u128::from_be_bytes(*env.attempt_id().as_bytes()) as u64);
+        let arrived = Arc::new(Notify::new());
+        let channel = u128::from_be_bytes(*env.attempt_id().as_bytes()) as u64;
         let notify = Arc::clone(&arrived);
         let on_message = move |message: Option<&str>| message.map_or((), |_| notify.notify_one());
         let mut listener =

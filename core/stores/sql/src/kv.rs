@@ -91,7 +91,8 @@ impl KvRow {
         self.last_token = next_token(self.last_token, self.at.wall_us)?;
         let watchers = std::mem::take(&mut self.state).watchers;
         if ttl != Some(Duration::ZERO) {
-            let (version, until) = (self.last_token, ttl.map(|ttl| to_micros(self.at.now + ttl)));
+            let version = self.last_token;
+            let until = ttl.map(|ttl| to_micros(self.at.now + ttl));
             self.state = State { value: value.to_vec(), version, until, watchers: Vec::new() };
         }
         let notify = watchers.iter().map(|(channel, _)| sql.notify(*channel, &kv_message(name)));
@@ -137,7 +138,8 @@ impl SqlStore {
         let first = self.db.connector.sql.lock_rows(Table::Kv, from_ref(name), &[]);
         let connector = Arc::clone(&self.db.connector);
         let response = self.db.requests.transact(Urgency::Normal, &[], first, move |rows| {
-            let (sql, (rows, at)) = (&connector.sql, StoredRow::parse_all(rows)?);
+            let sql = &connector.sql;
+            let (rows, at) = StoredRow::parse_all(rows)?;
             let stored = rows.first().ok_or_else(row_was_deleted)?;
             let (value, writes) = decide(sql, &stored.name, KvRow::load(Some(stored), at)?)?;
             Ok((value, Some(sql.end(&writes))))
@@ -175,7 +177,8 @@ impl KvStore for SqlStore {
 
     fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
         Box::pin(async move {
-            let (mut entries, mut after) = (Vec::new(), None);
+            let mut entries = Vec::new();
+            let mut after = None;
             loop {
                 let query =
                     self.db.connector.sql.list_rows(Table::Kv, prefix, after.as_ref(), LIST_PAGE);

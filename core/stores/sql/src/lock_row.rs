@@ -121,7 +121,10 @@ impl Transaction for LockRows {
 impl LockRow {
     /// Returns a lock that has never been used, at time 0.
     pub(super) fn unused(name: &Name) -> Self {
-        let (name, state, time_base, holder_token) = (name.clone(), None, None, None);
+        let name = name.clone();
+        let state = None;
+        let time_base = None;
+        let holder_token = None;
         let stored = StoredRow {
             name,
             last_token: 0,
@@ -180,7 +183,8 @@ impl LockRow {
         queue_was_read: bool,
     ) -> Result<Vec<String>> {
         let columns = self.changes(now, queue_was_read)?;
-        let (name, waiters) = (&self.stored.name, self.waiters());
+        let name = &self.stored.name;
+        let waiters = self.waiters();
         let before: HashMap<_, _> = self.loaded.iter().map(|it| (it.attempt_id, it)).collect();
         let (kept, added): (Vec<_>, Vec<_>) =
             waiters.into_iter().partition(|it| before.get(&it.attempt_id) == Some(it));

@@ -64,7 +64,8 @@ impl Database {
         id: AttemptId,
     ) -> Result<Response<bool>> {
         if self.should_merge(Urgency::High) {
-            let (db, lease) = (self.clone(), (name.clone(), id));
+            let db = self.clone();
+            let lease = (name.clone(), id);
             let run = move |leases| db.clone().release_all(leases);
             return self.merged.releases.submit(&self.connector.env, (), lease, run).await;
         }
@@ -106,7 +107,8 @@ fn tokens_by_attempt(rows: Vec<Row>) -> HashMap<AttemptId, u64> {
 impl Statements {
     /// Like [`acquire_unused`](Self::acquire_unused). It returns each granted attempt with its token.
     fn grant_all(&self, grants: &[NewLease]) -> String {
-        let (locks, now) = (&self.locks, self.statement_time);
+        let locks = &self.locks;
+        let now = self.statement_time;
         let names: Vec<_> = grants.iter().map(|grant| grant.name.clone()).collect();
         let listed: Vec<_> = names.iter().map(|name| self.name(name)).collect();
         // Sorted, so that two clients do not wait for each other.
@@ -117,7 +119,8 @@ impl Statements {
             listed.join(", ")
         );
         let row = |(NewLease { attempt_id, row, .. }, name): (&NewLease, &String)| {
-            let (id, state) = (attempt_id.to_hex(), self.text(row.state.as_deref()));
+            let id = attempt_id.to_hex();
+            let state = self.text(row.state.as_deref());
             format!("({name}, '{id}', {state}, {})", row.expires_at)
         };
         let rows: Vec<_> = grants.iter().zip(&listed).map(row).collect();

@@ -140,7 +140,8 @@ fn ssl_options(options: &TlsOptions) -> Result<SslOpts> {
 
 impl MysqlConnection {
     async fn query(&mut self, sql: &str) -> mysql_async::Result<Vec<Row>> {
-        let (mut results, mut rows) = (self.connection.query_iter(sql).await?, Vec::new());
+        let mut results = self.connection.query_iter(sql).await?;
+        let mut rows = Vec::new();
         let text = |value| match value {
             Value::Bytes(bytes) => String::from_utf8(bytes).ok(),
             _ => None,

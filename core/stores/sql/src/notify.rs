@@ -136,13 +136,15 @@ impl Notifier {
 
     /// Records that `requests` are about to be sent.
     pub(super) fn on_requests(&self, requests: &[AcquireRequest], channel: u64) {
-        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        let mut state = lock(&self.state);
+        let now = self.connector.env.now();
         if state.waiters.len() == state.waiters.capacity() {
             state.waiters.retain(|_, waiter| waiter.expires > now);
         }
         for request in requests {
             let Some(wait) = request.wait else { continue };
-            let (name, expires) = (request.name.clone(), now + REQUEST_TIMEOUT + wait.waiter_ttl);
+            let name = request.name.clone();
+            let expires = now + REQUEST_TIMEOUT + wait.waiter_ttl;
             let waiter =
                 Waiter { name, notified: false, polled: channel == 0, position: None, expires };
             if state.waiters.insert(request.attempt_id, waiter).is_none() {
@@ -171,7 +173,8 @@ impl Notifier {
 
     /// Records that the waiters of `heartbeats` have been refreshed, and now have `channel`.
     pub(super) fn on_heartbeats(self: &Arc<Self>, heartbeats: &[Heartbeat], channel: u64) {
-        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        let mut state = lock(&self.state);
+        let now = self.connector.env.now();
         for (attempt_id, wait) in heartbeats.iter().flat_map(Heartbeat::options) {
             if let Some(waiter) = state.waiters.get_mut(&attempt_id) {
                 (waiter.polled, waiter.expires) =
@@ -190,7 +193,8 @@ impl Notifier {
 
     /// Polls an entry for `duration`, until its row's last token differs from `last_token`.
     pub(super) fn poll_entry(self: &Arc<Self>, name: &Name, last_token: u64, duration: Duration) {
-        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        let mut state = lock(&self.state);
+        let now = self.connector.env.now();
         if !state.watches.contains_key(name) {
             state.last_new_wait = now;
         }
@@ -210,8 +214,8 @@ impl Notifier {
                 listener.on_kv_change(&name);
             }
             ["grant", attempt_id, token] => {
-                let (attempt_id, fencing_token) =
-                    (AttemptId::from_hex(attempt_id)?, token.parse().ok()?);
+                let attempt_id = AttemptId::from_hex(attempt_id)?;
+                let fencing_token = token.parse().ok()?;
                 let mark = |waiter: &mut Waiter| std::mem::replace(&mut waiter.notified, true);
                 let was_notified = lock(&self.state).waiters.get_mut(&attempt_id).map(mark)?;
                 if !was_notified {
@@ -223,7 +227,8 @@ impl Notifier {
                 }
             }
             ["next", attempt_id, position] => {
-                let (mut state, position) = (lock(&self.state), position.parse().ok()?);
+                let mut state = lock(&self.state);
+                let position = position.parse().ok()?;
                 let waiter = state.waiters.get_mut(&AttemptId::from_hex(attempt_id)?)?;
                 if waiter.position.replace(position) != Some(position) {
                     state.last_new_wait = self.connector.env.now();
@@ -268,7 +273,8 @@ impl Notifier {
 
     /// Returns the locks and the entries to poll, or ends polling if there are none.
     fn names_to_poll(&self) -> Option<(Vec<Name>, Vec<Name>)> {
-        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        let mut state = lock(&self.state);
+        let now = self.connector.env.now();
         state.waiters.retain(|_, waiter| waiter.expires > now);
         state.watches.retain(|_, (_, until)| *until > now);
         let waiters = state.waiters.values().filter(|waiter| waiter.polled);

@@ -163,7 +163,8 @@ impl Pool {
         for semaphore in normal.into_iter().chain([&self.permits]) {
             permits.push(Arc::clone(semaphore).acquire_owned().await.map_err(|_| Error::closed())?);
         }
-        let (pool, (sender, result)) = (Arc::clone(self), oneshot::channel());
+        let pool = Arc::clone(self);
+        let (sender, result) = oneshot::channel();
         let task = async move {
             let env = &pool.connector.env;
             let start = env.now();
@@ -323,9 +324,10 @@ impl Pool {
     async fn take_idle_or_connect(&self) -> Result<(HostConnection, bool)> {
         let env = &self.connector.env;
         {
-            let (mut state, now) = (lock(&self.state), env.now());
-            let (primary, timeout) =
-                (self.connector.primary(), self.connector.sql.url.idle_timeout);
+            let mut state = lock(&self.state);
+            let now = env.now();
+            let primary = self.connector.primary();
+            let timeout = self.connector.sql.url.idle_timeout;
             state.idle.retain(|(idle, since)| idle.host == primary && now.since(*since) < timeout);
             if let Some((connection, _)) = state.idle.pop() {
                 state.in_use += 1;
@@ -341,7 +343,8 @@ impl Pool {
     }
 
     fn put_back(self: &Arc<Self>, connection: HostConnection) {
-        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        let mut state = lock(&self.state);
+        let now = self.connector.env.now();
         state.last_response_at = now;
         if self.permits.is_closed() {
             return;
@@ -357,7 +360,8 @@ impl Pool {
 
     /// Closes connections once they have been idle for too long, until none is idle.
     async fn expire_idle(self: Arc<Self>) {
-        let (env, timeout) = (&self.connector.env, self.connector.sql.url.idle_timeout);
+        let env = &self.connector.env;
+        let timeout = self.connector.sql.url.idle_timeout;
         loop {
             let oldest = {
                 let mut state = lock(&self.state);
@@ -383,7 +387,8 @@ impl Pool {
     }
 
     pub(super) fn has_connection(&self) -> bool {
-        let (state, primary) = (lock(&self.state), self.connector.primary());
+        let state = lock(&self.state);
+        let primary = self.connector.primary();
         state.in_use > 0 || state.idle.iter().any(|(idle, _)| idle.host == primary)
     }
 

@@ -154,7 +154,8 @@ impl Driver for PostgresDriver {
             // In this order, an idle connection first sends `Terminate`, and the server logs no error.
             let drive = run_unless(drive, closed.clone().cancelled_owned());
             spawn_here(async { drive.await.unwrap_or(()) });
-            let (url, _close_on_drop) = (Arc::clone(url), closed.drop_guard());
+            let url = Arc::clone(url);
+            let _close_on_drop = closed.drop_guard();
             Ok(Box::new(PostgresConnection { client, url, unreplicated, _close_on_drop }) as _)
         })
     }

@@ -34,7 +34,8 @@ impl Statements {
 
     /// Reads the waiters of `attempts`, and the first `limit` readers and `limit` other waiters.
     pub(super) fn read_head(&self, name: &Name, limit: usize, attempts: &[AttemptId]) -> String {
-        let (lock, boundary) = (format!("name = {}", self.name(name)), READER_OFFSET / 2);
+        let lock = format!("name = {}", self.name(name));
+        let boundary = READER_OFFSET / 2;
         let first =
             |order| format!("{lock} AND precedence {order} {boundary} {IN_ORDER} LIMIT {limit}");
         let own = (!attempts.is_empty())
@@ -87,7 +88,8 @@ impl Statements {
 
     pub(super) fn insert_waiters(&self, name: &Name, waiters: &[&WaiterRecord]) -> String {
         let row = |it: &&WaiterRecord| {
-            let (seq, alive_until) = (it.seq.to_string(), to_micros(it.alive_until).to_string());
+            let seq = it.seq.to_string();
+            let alive_until = to_micros(it.alive_until).to_string();
             format!("({})", self.values(name, it, &seq, &alive_until))
         };
         let rows: Vec<_> = waiters.iter().map(row).collect();
@@ -107,8 +109,10 @@ impl Statements {
     /// are live and compatible, and either exclude everyone, or a live waiter is ahead. It then returns
     /// a row with the attempt. The waiter's `alive_until` counts from time 0.
     fn append(&self, name: &Name, waiter: &WaiterRecord, max_queue: u32) -> String {
-        let (Self { locks, waiters, statement_time: now, .. }, key) = (self, self.name(name));
-        let (id, capacity) = (waiter.attempt_id.to_hex(), waiter.mode.capacity().unwrap_or(0));
+        let Self { locks, waiters, statement_time: now, .. } = self;
+        let key = self.name(name);
+        let id = waiter.attempt_id.to_hex();
+        let capacity = waiter.mode.capacity().unwrap_or(0);
         let queue = format!("FROM {waiters} w WHERE w.name = {key}");
         let alive_until = format!("{now} + {}", to_micros(waiter.alive_until));
         let values = self.values(name, waiter, "l.last_seq + 1", &alive_until);
@@ -139,22 +143,25 @@ impl Statements {
     /// Removes a waiter in one round trip, and then returns a row. It does so only while the lock has
     /// an exclusive holder, because others could otherwise be granted in its place.
     pub(super) fn dequeue(&self, name: &Name, attempt: AttemptId) -> String {
-        let (Self { locks, statement_time: now, .. }, key) = (self, self.name(name));
+        let Self { locks, statement_time: now, .. } = self;
+        let key = self.name(name);
         let delete = format!(
             "{} AND EXISTS (SELECT 1 FROM {locks} l WHERE l.name = {key} AND l.holder_token IS NOT NULL \
              AND l.held_until > {now})",
             self.delete_waiters(name, vec![attempt])
         );
-        let delete = match self.postgres {
-            true => format!("{delete} RETURNING 1"),
-            false => format!("{delete}; SELECT 1 FROM DUAL WHERE ROW_COUNT() = 1"),
+        let delete = if self.postgres {
+            format!("{delete} RETURNING 1")
+        } else {
+            format!("{delete}; SELECT 1 FROM DUAL WHERE ROW_COUNT() = 1")
         };
         format!("{}; {}", self.lock_only(name), self.commit(&[delete]))
     }
 
     /// Starts a transaction that locks a lock's row, and returns nothing.
     fn lock_only(&self, name: &Name) -> String {
-        let (begin, insert) = (self.begin(), self.insert_missing(Table::Locks, from_ref(name)));
+        let begin = self.begin();
+        let insert = self.insert_missing(Table::Locks, from_ref(name));
         if !self.postgres {
             // The insert has locked the row.
             return format!("{begin}; {insert}");
@@ -170,8 +177,8 @@ impl Statements {
     /// Refreshes waiters, returns a row with the attempt of each that exists, and reads the
     /// [status](Self::read_status) of their locks.
     pub(super) fn heartbeat(&self, heartbeats: &[Heartbeat], channel: u64) -> String {
-        let (Self { waiters, statement_time: now, .. }, options) =
-            (self, || heartbeats.iter().flat_map(Heartbeat::options));
+        let Self { waiters, statement_time: now, .. } = self;
+        let options = || heartbeats.iter().flat_map(Heartbeat::options);
         let own = attempt_in(options().map(|(id, _)| id));
         let waiter_ttl = micros(options().map(|it| it.1.waiter_ttl).max().unwrap_or_default());
         let handoff_ttl = micros(options().map(|it| it.1.handoff_ttl).max().unwrap_or_default());
@@ -181,11 +188,12 @@ impl Statements {
             .collect();
         // A locked row is about to be removed. Waiting for it could deadlock with a hand-off, which
         // MySQL would resolve at once, but PostgreSQL only after a second.
-        let unlocked = match self.postgres {
-            true => format!(
+        let unlocked = if self.postgres {
+            format!(
                 "attempt IN (SELECT attempt FROM {waiters} WHERE {own} FOR NO KEY UPDATE SKIP LOCKED)"
-            ),
-            false => own.clone(),
+            )
+        } else {
+            own.clone()
         };
         let refresh = format!(
             "UPDATE {waiters} SET alive_until = {now} + {waiter_ttl}, handoff_ttl = {handoff_ttl}, \

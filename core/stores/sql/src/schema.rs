@@ -27,7 +27,9 @@ impl SqlUrl {
     /// Returns the statements that create the tables, unless they exist.
     #[must_use]
     pub fn create_tables_sql(&self) -> String {
-        let (locks, values, prefix) = (self.table("locks"), self.table("kv"), &self.table_prefix);
+        let locks = self.table("locks");
+        let values = self.table("kv");
+        let prefix = &self.table_prefix;
         let (name, text, engine) = match self.vendor {
             Vendor::Postgres => ("BYTEA", "TEXT", ""),
             Vendor::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
@@ -50,7 +52,8 @@ CREATE TABLE IF NOT EXISTS {locks} (
             return create + "\n";
         }
         let waiters = self.table("waiters");
-        let (order, owner) = (format!("{prefix}queue_order"), format!("{prefix}queue_owner"));
+        let order = format!("{prefix}queue_order");
+        let owner = format!("{prefix}queue_owner");
         let (inline_indexes, indexes) = match self.vendor {
             Vendor::Postgres => (
                 String::new(),
@@ -107,7 +110,8 @@ CREATE TABLE IF NOT EXISTS {waiters} (
 
     /// Returns the query of [`check_lease_sql`](crate::fencing::sql::check_lease_sql).
     pub fn check_lease_sql(&self) -> String {
-        let (locks, prefix) = (self.table("locks"), &self.table_prefix);
+        let locks = self.table("locks");
+        let prefix = &self.table_prefix;
         match self.vendor {
             Vendor::Postgres => format!(
                 "SELECT 1 FROM {locks} WHERE name = convert_to($1, 'UTF8') AND holder_token = $2 FOR KEY SHARE"

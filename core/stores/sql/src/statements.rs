@@ -94,12 +94,11 @@ impl Statements {
     /// Returns a row if the server accepts no writes. MySQL's variables differ between products and
     /// versions. Aurora's readers set only `innodb_read_only`.
     pub(super) fn if_read_only(&self) -> &'static str {
-        match self.postgres {
-            true => "SELECT 1 WHERE current_setting('transaction_read_only') = 'on'",
-            false => {
-                "SHOW VARIABLES WHERE Value NOT IN ('0', 'OFF') AND Variable_name IN ('read_only', \
-                 'innodb_read_only', 'innodb_force_recovery', 'transaction_read_only', 'tx_read_only')"
-            }
+        if self.postgres {
+            "SELECT 1 WHERE current_setting('transaction_read_only') = 'on'"
+        } else {
+            "SHOW VARIABLES WHERE Value NOT IN ('0', 'OFF') AND Variable_name IN ('read_only', \
+             'innodb_read_only', 'innodb_force_recovery', 'transaction_read_only', 'tx_read_only')"
         }
     }
 
@@ -140,13 +139,12 @@ impl Statements {
     /// paused or partitioned client cannot keep a row locked. The driver needs to see the warning
     /// about a commit that was not replicated.
     pub(super) fn begin(&self) -> &'static str {
-        match self.postgres {
-            true => {
-                "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
-                 SET LOCAL idle_in_transaction_session_timeout = '1s'; \
-                 SET LOCAL client_min_messages = warning"
-            }
-            false => "SET SESSION wait_timeout = 1; START TRANSACTION",
+        if self.postgres {
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
+             SET LOCAL idle_in_transaction_session_timeout = '1s'; \
+             SET LOCAL client_min_messages = warning"
+        } else {
+            "SET SESSION wait_timeout = 1; START TRANSACTION"
         }
     }
 
@@ -182,7 +180,8 @@ impl Statements {
 
     /// A new row's last token is the current time, which exceeds the tokens of any deleted row.
     pub(super) fn insert_missing(&self, table: Table, names: &[Name]) -> String {
-        let (table, now) = (self.table(table), self.statement_time);
+        let table = self.table(table);
+        let now = self.statement_time;
         let rows: Vec<_> =
             names.iter().map(|name| format!("({}, {now}, 0)", self.name(name))).collect();
         let ignore = if self.postgres {
@@ -199,7 +198,9 @@ impl Statements {
     /// Reads the rows that match `condition`, and then runs `reads` and reads the clock.
     fn select(&self, table: Table, condition: &str, reads: &[String]) -> String {
         let columns = if matches!(table, Table::Locks) { LOCK_COLUMNS } else { KV_COLUMNS };
-        let (name, table, clock) = (self.hex_name(), self.table(table), self.clock);
+        let name = self.hex_name();
+        let table = self.table(table);
+        let clock = self.clock;
         let reads: String = reads.iter().flat_map(|read| [read, "; "]).collect();
         format!("SELECT {name}, {columns} FROM {table} WHERE {condition}; {reads}SELECT {clock}")
     }
@@ -214,9 +215,10 @@ impl Statements {
 
     /// Reads the locks that match `condition` and runs `reads`, all on one snapshot.
     pub(super) fn read_consistently(&self, condition: &str, reads: &[String]) -> String {
-        let begin = match self.postgres {
-            true => "BEGIN ISOLATION LEVEL REPEATABLE READ",
-            false => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION",
+        let begin = if self.postgres {
+            "BEGIN ISOLATION LEVEL REPEATABLE READ"
+        } else {
+            "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION"
         };
         format!("{begin}; {}; ROLLBACK", self.select(Table::Locks, condition, reads))
     }
@@ -229,10 +231,11 @@ impl Statements {
         after: Option<&Name>,
         limit: usize,
     ) -> String {
-        let (start, after) =
-            (self.bytes(prefix.as_bytes()), self.bytes(after.map_or("", Name::as_str).as_bytes()));
+        let start = self.bytes(prefix.as_bytes());
+        let after = self.bytes(after.map_or("", Name::as_str).as_bytes());
         // UTF-8 never contains the byte 0xFF.
-        let (end, now) = (self.bytes(&[prefix.as_bytes(), &[0xFF]].concat()), self.statement_time);
+        let end = self.bytes(&[prefix.as_bytes(), &[0xFF]].concat());
+        let now = self.statement_time;
         let range = format!("name >= {start} AND name > {after} AND name < {end}");
         let awaited = if matches!(table, Table::Locks) { " OR has_waiters = 1" } else { "" };
         let condition =
@@ -255,8 +258,8 @@ impl Statements {
 
     pub(super) fn write_lock(&self, name: &Name, row: &LockColumns) -> String {
         let LockColumns { time_base, expires_at, last_token, last_seq, .. } = row;
-        let (holder_token, held_until) =
-            (nullable(row.holder_token), nullable(row.held.map(|it| it.1)));
+        let holder_token = nullable(row.holder_token);
+        let held_until = nullable(row.held.map(|it| it.1));
         format!(
             "UPDATE {} SET {}, holder_token = {holder_token}, last_token = {last_token}, \
              time_base = {time_base}, expires_at = {expires_at}, held_until = {held_until}, \
@@ -295,7 +298,8 @@ impl Statements {
 
     /// Returns the assignments that give a new exclusive lease its token and its times.
     pub(super) fn start_lease(&self, ttl_micros: impl Display) -> String {
-        let (token, now) = (self.next_token(), self.statement_time);
+        let token = self.next_token();
+        let now = self.statement_time;
         format!(
             "holder_token = {token}, last_token = {token}, time_base = {now}, \
              expires_at = {now} + {ttl_micros}, held_until = {now} + {ttl_micros}"
@@ -319,13 +323,15 @@ impl Statements {
         condition: &str,
         result: &str,
     ) -> String {
-        let (locks, name) = (&self.locks, self.name(name));
+        let locks = &self.locks;
+        let name = self.name(name);
         let update = format!("UPDATE {locks} SET {set} WHERE name = {name} AND {condition}");
-        match self.postgres {
-            true => format!("{update} RETURNING {result}"),
-            false => format!(
+        if self.postgres {
+            format!("{update} RETURNING {result}")
+        } else {
+            format!(
                 "{update}; SELECT {result} FROM {locks} WHERE name = {name} AND ROW_COUNT() = 1"
-            ),
+            )
         }
     }
 
@@ -347,7 +353,9 @@ impl Statements {
         expires_at: u64,
         state: &str,
     ) -> String {
-        let (kv, name, state) = (&self.kv, self.name(name), self.text(Some(state)));
+        let kv = &self.kv;
+        let name = self.name(name);
+        let state = self.text(Some(state));
         format!(
             "UPDATE {kv} SET last_token = {last_token}, expires_at = {expires_at}, state = {state} WHERE name = {name}"
         )
@@ -375,12 +383,12 @@ impl Statements {
             let keys = format!(
                 "SELECT {key} FROM {table} WHERE {condition} LIMIT 10000 FOR UPDATE SKIP LOCKED"
             );
-            match self.postgres {
-                true => format!("DELETE FROM {table} WHERE {key} IN ({keys})"),
-                // A DELETE that scans the table would wait for each locked row.
-                false => format!(
+            if self.postgres {
+                format!("DELETE FROM {table} WHERE {key} IN ({keys})")
+            } else {
+                format!(
                     "DELETE t FROM ({keys}) unused STRAIGHT_JOIN {table} t ON t.{key} = unused.{key}"
-                ),
+                )
             }
         };
         tables.map(delete).join("; ")
@@ -405,9 +413,10 @@ impl Statements {
     }
 
     fn bytes(&self, bytes: &[u8]) -> String {
-        match self.postgres {
-            true => format!("decode('{}', 'hex')", hex::encode(bytes)),
-            false => format!("x'{}'", hex::encode(bytes)),
+        if self.postgres {
+            format!("decode('{}', 'hex')", hex::encode(bytes))
+        } else {
+            format!("x'{}'", hex::encode(bytes))
         }
     }
 

@@ -70,7 +70,8 @@ impl SqlStore {
     }
 
     pub(super) fn on(connector: Arc<Connector>) -> Self {
-        let (env, store) = (&connector.env, connector.sql.url.vendor.name());
+        let env = &connector.env;
+        let store = connector.sql.url.vendor.name();
         let requests = Pool::new(&connector, Role::Requests);
         let mut capabilities = Capabilities::of_queue_store(store, false, FAULT_TOLERANCE);
         // A request that needs a transaction can be overtaken by one that takes a shortcut.
@@ -147,7 +148,8 @@ impl SqlStore {
         + Sync
         + 'static,
     ) -> Result<T> {
-        let (plan, name) = (Plan { queues, ..Plan::of([(name, None)]) }, name.clone());
+        let plan = Plan { queues, ..Plan::of([(name, None)]) };
+        let name = name.clone();
         let on_table = move |locks: &mut LockRows, at, handoffs: &mut _| {
             operation(&mut locks.rows(&name), at, handoffs)
         };
@@ -165,8 +167,8 @@ impl SqlStore {
             return self.db.acquire(requests.to_vec(), mode, Urgency::Normal).await;
         };
         let is_waiting = self.db.notifier.is_waiting(request.attempt_id);
-        let (db, urgency) =
-            (self.db.clone(), if is_waiting { Urgency::High } else { Urgency::Normal });
+        let db = self.db.clone();
+        let urgency = if is_waiting { Urgency::High } else { Urgency::Normal };
         let run = move |requests| {
             let db = db.clone();
             async move {

@@ -186,7 +186,8 @@ impl KvStore for SqliteStore {
     ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
         Box::pin(async move {
             KvEntry::validate(name, value)?;
-            let (name, value) = (name.clone(), value.to_vec());
+            let name = name.clone();
+            let value = value.to_vec();
             self.request(move |inner: &Arc<Inner>, wait| {
                 inner.try_set(wait, (&name, version), &value, ttl)
             })

@@ -100,7 +100,8 @@ impl Notifier {
     /// [`StoreFailed`](leasehold_engine::ErrorKind::StoreFailed) if the socket cannot be created.
     pub(super) fn channel(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
         let mut state = self.state();
-        let (dir, now) = (self.socket_dir(), self.env.now());
+        let dir = self.socket_dir();
+        let now = self.env.now();
         if let Some(stale) = state.bound.take_if(|bound| bound.is_unreachable(&dir, now)) {
             stale.task.abort();
         }

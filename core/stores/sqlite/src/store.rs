@@ -325,7 +325,8 @@ impl QueueBackend for SqliteStore {
         if self.inner.db.is_missing() {
             return Box::pin(std::future::ready(Ok(ForceReleaseResult::NotHeld)));
         }
-        let (name, options) = (name.clone(), options.clone());
+        let name = name.clone();
+        let options = options.clone();
         Box::pin(self.transact(move |txn, at, hand_offs| {
             rules::force_release(&mut txn.rows(&name), &options, at, hand_offs)
         }))
@@ -338,7 +339,8 @@ impl QueueBackend for SqliteStore {
     ) -> BoxFuture<'a, Result<ResizeResponse>> {
         Box::pin(async move {
             self.capabilities.ensure_resizable(name, request)?;
-            let (name, request) = (name.clone(), *request);
+            let name = name.clone();
+            let request = *request;
             self.transact(move |txn, at, hand_offs| {
                 rules::resize(&mut txn.rows(&name), &request, at, hand_offs)
             })
@@ -409,7 +411,8 @@ mod tests {
 
         // The first request finds the database locked, and the second finds it unlocked.
         let first = store.request(|_, wait| Ok(matches!(wait, Blocking::While(_)).then_some(())));
-        let (mut first, mut second) = (pin!(first), store.ping());
+        let mut first = pin!(first);
+        let mut second = store.ping();
         assert!(first.as_mut().now_or_never().is_none());
         assert!(second.as_mut().now_or_never().is_none(), "the second request ran first");
 

@@ -369,8 +369,8 @@ impl LockTable for SqliteLockTable<'_> {
             let columns = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?));
             Ok(statement.query_row([self.key()], columns).optional()?)
         };
-        let (ascending, descending) =
-            ("is_reader, rank, seq", "is_reader DESC, rank DESC, seq DESC");
+        let ascending = "is_reader, rank, seq";
+        let descending = "is_reader DESC, rank DESC, seq DESC";
         let (Some(first), Some(last)) = (first_row("", ascending)?, first_row("", descending)?)
         else {
             return Ok(limit == 0);
@@ -443,7 +443,8 @@ impl LockTable for SqliteLockTable<'_> {
             .execute([to_sql_time(now)])?;
         let numbers = std::iter::once(&capacity.permits).chain(&capacity.previous);
         let numbers: Vec<String> = numbers.map(u32::to_string).collect();
-        let (version, until) = (capacity.version as i64, to_sql_time(capacity.until));
+        let version = capacity.version as i64;
+        let until = to_sql_time(capacity.until);
         self.connection
             .prepare_cached("INSERT OR REPLACE INTO kv VALUES (?1, ?2, ?3, ?4)")?
             .execute(params![capacity_key(self.name), version, until, numbers.join(" ")])?;

@@ -49,8 +49,8 @@ impl ZooKeeperStore {
             if position.waiters_ahead().is_none() {
                 return Ok(TryAcquire::Granted(self.grant(request, &position).await?));
             }
-            let (Position { connection, contenders, .. }, lease) =
-                (position, LeaseRef::of(request));
+            let Position { connection, contenders, .. } = position;
+            let lease = LeaseRef::of(request);
             let holder = connection.client.get_data(&contenders.0[0].path);
             let (holder, deleted) = join(connection.if_exists(holder), self.delete(&lease)).await;
             deleted?;
@@ -78,7 +78,8 @@ impl ZooKeeperStore {
     /// # Errors
     /// If the node was deleted, or the lock is in use in an incompatible mode.
     pub(super) async fn position(&self, request: &AcquireRequest) -> Result<Position> {
-        let (name, id) = (&request.name, request.attempt_id);
+        let name = &request.name;
+        let id = request.attempt_id;
         let attempt = self.attempt(request).await?;
         let sent = self.env.now();
         let connection = attempt.session.connection().ok_or_else(|| request.cancelled())?;
@@ -102,7 +103,8 @@ impl ZooKeeperStore {
         };
         apply_downgrade(&connection, &mut contenders).await?;
         let index = contenders.position(id).ok_or_else(|| request.cancelled())?;
-        let (first, own) = (&contenders.0[0], &contenders.0[index]);
+        let first = &contenders.0[0];
+        let own = &contenders.0[index];
         if first.attempt_id.is_some() && !first.mode.is_compatible(request.mode) {
             return Err(request.mode_conflict(first.mode));
         }
@@ -153,7 +155,8 @@ impl ZooKeeperStore {
     ) -> Result<Node> {
         let &AcquireRequest { attempt_id, mode, lock_delay, .. } = request;
         let prefix = self.url.contender_prefix(&request.name, attempt_id, mode);
-        let (session_ttl, client) = (attempt.session.ttl, ClientRecord::of(request));
+        let session_ttl = attempt.session.ttl;
+        let client = ClientRecord::of(request);
         let data =
             Record { mode: mode.encode(), session_ttl, lock_delay, client, backlog: 0 }.encode();
         let node = (prefix.as_str(), data.as_slice(), zk::CreateMode::EphemeralSequential);

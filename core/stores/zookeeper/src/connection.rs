@@ -55,7 +55,8 @@ impl Connection {
         let scheme = if url.tls.is_some() { "tcp+tls" } else { "tcp" };
         let servers: Vec<_> = url.endpoints.iter().map(|it| format!("{scheme}://{it}")).collect();
         REACTOR_GENERATION.store(fork::generation(), Ordering::Release);
-        let (servers, spawner) = (servers.join(","), Spawner(env.clone()));
+        let servers = servers.join(",");
+        let spawner = Spawner(env.clone());
         let mut connect = pin!(async {
             match connector.clone().connect(&servers).await {
                 // A caller does not retry if no server has replied, so each is tried twice.

@@ -79,7 +79,8 @@ impl Server {
     async fn read(url: Arc<ZooKeeperUrl>, env: Env) -> Result<Self> {
         let open = |timeout| Connection::open(Arc::clone(&url), env.clone(), timeout);
         let (short, default) = join(open(2 * MAX_TICK), open(default_timeout())).await;
-        let (short, default) = (short?, default?);
+        let short = short?;
+        let default = default?;
         let config = default.if_exists(default.client.get_config()).await?;
         let config = config.map(|(data, _)| data).unwrap_or_default();
         let config = String::from_utf8_lossy(&config);

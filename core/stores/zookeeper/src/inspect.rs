@@ -149,7 +149,8 @@ async fn describe(connection: &Connection, contender: &Contender) -> Result<Opti
         holder.fencing_token = issued_token(fencing_token);
         let Some(record) = Record::decode(&data) else { return holder };
         let mode = LockMode::decode(&record.mode).unwrap_or(contender.mode);
-        let (store_ttl, (client_info, owner)) = (record.session_ttl, record.client.into_parts());
+        let store_ttl = record.session_ttl;
+        let (client_info, owner) = record.client.into_parts();
         let remaining_ttl = store_ttl.saturating_sub(record.lock_delay);
         holder.mode = mode;
         holder.remaining_ttl = remaining_ttl;

@@ -34,7 +34,8 @@ impl ZooKeeperUrl {
             ZooKeeperDialect::Curator => "-lock-",
             ZooKeeperDialect::Kazoo => "__lock__",
         };
-        let (lock, mode) = (self.lock_path(name), mode.encode().replace('/', "of"));
+        let lock = self.lock_path(name);
+        let mode = mode.encode().replace('/', "of");
         format!("{lock}/_c_{}.{mode}.{marker}", id.to_hex())
     }
 
@@ -117,7 +118,8 @@ impl Contender {
             Some((id, LockMode::decode(&parts.next()?.replace("of", "/"))?))
         });
         let (attempt_id, mode) = own.unzip();
-        let (path, sequence) = (format!("{lock_path}/{node}"), digits.parse().ok()?);
+        let path = format!("{lock_path}/{node}");
+        let sequence = digits.parse().ok()?;
         Some(Self { path, sequence, attempt_id, mode: mode.unwrap_or_default() })
     }
 

@@ -142,7 +142,8 @@ impl ZooKeeperStore {
         ttl: Option<Duration>,
     ) -> Result<(bool, Option<KvEntry>)> {
         KvEntry::validate(name, value)?;
-        let (connection, path) = (self.synced_connection().await?, self.entry_path(name));
+        let connection = self.synced_connection().await?;
+        let path = self.entry_path(name);
         let deletes = ttl == Some(Duration::ZERO);
         loop {
             let guard = match self.read_node(&connection, &path).await? {
@@ -199,8 +200,8 @@ impl ZooKeeperStore {
         if ttl == Some(Duration::ZERO) {
             writer.add_delete(path, None)?;
         } else {
-            let (guard, mut options) =
-                (self.env.attempt_id(), connection.options(zk::CreateMode::Persistent));
+            let guard = self.env.attempt_id();
+            let mut options = connection.options(zk::CreateMode::Persistent);
             if let Some(ttl) = ttl.filter(|_| !self.kv.lacks_ttl_nodes.load(Ordering::Relaxed)) {
                 options = options.with_ttl(ttl + Duration::from_millis(1));
             }
@@ -259,15 +260,17 @@ impl KvStore for ZooKeeperStore {
         duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
         Box::pin(async move {
-            let (connection, path) = (self.synced_connection().await?, self.entry_path(name));
+            let connection = self.synced_connection().await?;
+            let path = self.entry_path(name);
             let (_, watcher) =
                 connection.call(connection.client.check_and_watch_stat(&path)).await?;
             let entry = self.read_entry(&connection, &path).await?;
             if entry.as_ref().map_or(0, |entry| entry.version) != version {
                 return Ok(WatchResponse::Changed(entry));
             }
-            let (env, name, listener) =
-                (self.env.clone(), name.clone(), self.listener.get().cloned());
+            let env = self.env.clone();
+            let name = name.clone();
+            let listener = self.listener.get().cloned();
             self.env.spawn(Box::pin(async move {
                 if timeout_at(&env, env.now() + duration, watcher.changed()).await.is_some()
                     && let Some(listener) = listener.as_ref().and_then(Weak::upgrade)

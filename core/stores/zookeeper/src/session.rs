@@ -151,8 +151,10 @@ impl ZooKeeperStore {
         &self,
         timeout: Duration,
     ) -> impl Future<Output = Result<Arc<Session>>> + use<> {
-        let (url, env) = (Arc::clone(&self.url), self.env.clone());
-        let (attempts, listener) = (Arc::clone(&self.attempts), self.listener.get().cloned());
+        let url = Arc::clone(&self.url);
+        let env = self.env.clone();
+        let attempts = Arc::clone(&self.attempts);
+        let listener = self.listener.get().cloned();
         async move {
             let heartbeat = Heartbeat::new(env.now());
             let connection = Connection::open(url, env.clone(), timeout).await?;

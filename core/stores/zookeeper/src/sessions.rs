@@ -36,7 +36,8 @@ impl Entry {
     /// Returns whether a request for `seconds` would result in this session's timeout.
     fn matches(&self, seconds: u64) -> bool {
         let Some(Ok(session)) = self.result() else { return seconds == self.requested };
-        let (granted, wanted) = (session.timeout(), Duration::from_secs(seconds));
+        let granted = session.timeout();
+        let wanted = Duration::from_secs(seconds);
         match granted.cmp(&Duration::from_secs(self.requested)) {
             std::cmp::Ordering::Less => wanted >= granted,
             std::cmp::Ordering::Equal => wanted == granted,

@@ -61,7 +61,8 @@ impl ZooKeeperStore {
             return Err(Error::queue_full(&request.name, limit));
         }
         if let Some(owner) = request.owner {
-            let (id, name) = (request.attempt_id.to_hex(), escape(&request.name));
+            let id = request.attempt_id.to_hex();
+            let name = escape(&request.name);
             let path = format!("{}/{id}-{name}", self.url.waits_path(owner));
             let node = (path.as_str(), &[][..], zk::CreateMode::Ephemeral);
             self.create(&position.connection, request, node, |it| {

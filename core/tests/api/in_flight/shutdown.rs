@@ -50,9 +50,10 @@ fn shutdown_cancels_attempt_in_flight() {
         let mut attempt = Box::pin(client.lock("a").try_acquire());
         assert!(runtime.poll_once(attempt.as_mut()).is_pending());
         assert!(has_holder(&runtime, &store, "a"), "the request was executed");
-        let completed = match use_release_all {
-            false => runtime.run(client.close(seconds(1))),
-            true => runtime.run(client_runtime.release_all(seconds(1))),
+        let completed = if !use_release_all {
+            runtime.run(client.close(seconds(1)))
+        } else {
+            runtime.run(client_runtime.release_all(seconds(1)))
         };
         assert!(completed, "shutdown should complete");
         assert!(!has_holder(&runtime, &store, "a"), "the lease was orphaned");
@@ -71,9 +72,10 @@ fn shutdown_releases_undelivered_grant() {
         assert!(runtime.poll_once(second.as_mut()).is_pending());
         assert_eq!(runtime.run(first.release()), ReleaseStatus::Released);
         runtime.advance(millis(1));
-        let completed = match use_release_all {
-            false => runtime.run(client.close(seconds(1))),
-            true => runtime.run(client_runtime.release_all(seconds(1))),
+        let completed = if !use_release_all {
+            runtime.run(client.close(seconds(1)))
+        } else {
+            runtime.run(client_runtime.release_all(seconds(1)))
         };
         assert!(completed, "shutdown should complete");
         assert!(!has_holder(&runtime, &store, "a"), "the lease was orphaned");

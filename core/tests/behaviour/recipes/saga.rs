@@ -139,9 +139,10 @@ async fn killed_saga_is_finished_by_another_process(fixture: &Fixture<'_>) {
             assert!(steps.map(|step| format!("{id}:{step}")).eq(held), "{id}: {task:?}");
             let (_, log) = sagas.get_mut(id).expect("a known saga");
             log.push_str(&format!("{label} {}\n", task.idempotency_key()));
-            match label == "c" && id.starts_with("c-") {
-                true => Err(SagaFailure::permanent("declined")),
-                false => Ok(Some(label.into_bytes())),
+            if label == "c" && id.starts_with("c-") {
+                Err(SagaFailure::permanent("declined"))
+            } else {
+                Ok(Some(label.into_bytes()))
             }
         });
         recovery.await.expect("recover");

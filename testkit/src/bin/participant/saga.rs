@@ -28,9 +28,10 @@ pub(crate) fn run(client: &Client, id: &str, stop: &str, fail: &str, log: &str) 
         let label = format!("{}{}", if task.is_compensation() { "-" } else { "" }, task.step());
         writeln!(log, "{label} {}", task.idempotency_key())?;
         stop_at(format!("during:{label}"));
-        let outcome = match label == fail {
-            true => Err(SagaFailure::permanent("declined")),
-            false => Ok(Some(label.clone().into_bytes())),
+        let outcome = if label == fail {
+            Err(SagaFailure::permanent("declined"))
+        } else {
+            Ok(Some(label.clone().into_bytes()))
         };
         block_on(task.report(outcome))?;
         stop_at(format!("after:{label}"));

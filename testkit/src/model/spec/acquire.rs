@@ -17,7 +17,8 @@ impl Spec {
         response: &AcquireResponse,
         snapshots: &[LockSnapshot],
     ) -> CheckResult {
-        let (at, lock) = (self.at, &mut self.locks[request.name]);
+        let at = self.at;
+        let lock = &mut self.locks[request.name];
         if lock.lease(request.attempt).is_some() {
             return self.check_acquire(request, response, snapshots);
         }
@@ -35,7 +36,9 @@ impl Spec {
         response: &AcquireResponse,
         snapshots: &[LockSnapshot],
     ) -> CheckResult {
-        let (at, attempt, snapshot) = (self.at, request.attempt, &snapshots[request.name]);
+        let at = self.at;
+        let attempt = request.attempt;
+        let snapshot = &snapshots[request.name];
         let lock = &mut self.locks[request.name];
         let (mode, capacity_conflict) = lock.resolve_capacity(request.mode);
         let request = &AcquireOp { mode, ..request.clone() };
@@ -297,7 +300,8 @@ fn check_reacquire(
     at: &Timestamp,
 ) -> CheckResult {
     let attempt = existing.attempt;
-    let (requested, is_sole_holder) = (request.mode, lock.holders.len() == 1);
+    let requested = request.mode;
+    let is_sole_holder = lock.holders.len() == 1;
     let converts = existing.mode != requested;
     let token = match (existing.mode, requested, response) {
         (LockMode::Shared, LockMode::Exclusive, AcquireResponse::Deadlock { .. }) => {

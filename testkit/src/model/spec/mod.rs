@@ -139,7 +139,8 @@ impl Spec {
         response: &HeartbeatResponse,
         snapshots: &[LockSnapshot],
     ) -> CheckResult {
-        let (lock, snapshot) = (&mut self.locks[name], &snapshots[name]);
+        let lock = &mut self.locks[name];
+        let snapshot = &snapshots[name];
         for &attempt in attempts {
             let is_queued = snapshot.queue.iter().any(|(other, _)| *other == attempt);
             let is_named = response.repeat.contains(&attempt_id(name, attempt));
@@ -280,7 +281,8 @@ impl Spec {
         response: ResizeResponse,
         snapshots: &[LockSnapshot],
     ) -> CheckResult {
-        let (at, previous_version) = (self.at, self.resize_version(name).unwrap_or_default());
+        let at = self.at;
+        let previous_version = self.resize_version(name).unwrap_or_default();
         let lock = &mut self.locks[name];
         let ResizeResponse::Changed { version } = response else {
             lock.grant_waiters(None, &snapshots[name], &at)?;

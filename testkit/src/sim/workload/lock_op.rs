@@ -63,9 +63,10 @@ impl Worker {
         // Depending on the scale, the call is cancelled before the response, around it, or after
         // some time in the queue.
         let scale = self.random.choose(&[200, 3000, 50_000, 2_000_000]);
-        let cancel_after = match cancels {
-            true => Duration::from_micros(self.random.below(scale) + self.random.below(scale)),
-            false => MAX_CALL_DURATION,
+        let cancel_after = if cancels {
+            Duration::from_micros(self.random.below(scale) + self.random.below(scale))
+        } else {
+            MAX_CALL_DURATION
         };
         match self.timeout(cancel_after, cluster.scheduler.run_as_op(op, future)).await {
             Some(Ok(Some(leases))) => {
@@ -136,10 +137,8 @@ impl Worker {
             checker.end_op(op, if lease.is_held() { Outcome::Clean } else { Outcome::Lost });
         }
         let release = async {
-            let statuses = match is_single {
-                true => vec![leases[0].release().await],
-                false => leases.release().await,
-            };
+            let statuses =
+                if is_single { vec![leases[0].release().await] } else { leases.release().await };
             ops.zip(statuses).for_each(|(op, status)| checker.on_released(op, status));
         };
         match self.random.below(10) {
@@ -169,9 +168,10 @@ impl Worker {
         let is_upgrade = lease.mode() == LockMode::Shared;
         let convert =
             async { if is_upgrade { lease.upgrade().await } else { lease.downgrade().await } };
-        let cancel_after = match self.random.one_in(3) {
-            true => Duration::from_micros(self.random.below(20_000)),
-            false => MAX_CALL_DURATION,
+        let cancel_after = if self.random.one_in(3) {
+            Duration::from_micros(self.random.below(20_000))
+        } else {
+            MAX_CALL_DURATION
         };
         match self.timeout(cancel_after, convert).await {
             Some(Ok(())) => checker.on_converted(op, lease),

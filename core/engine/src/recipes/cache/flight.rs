@@ -74,9 +74,10 @@ impl Flights {
         let flight = Arc::clone(flights.entry(load.clone()).or_default());
         drop(flights);
         let member = Member { flights: self, load, flight };
-        match is_first {
-            true => Role::Leader(Leader(ForkLocal::new(member))),
-            false => Role::Follower(Follower { member, began }),
+        if is_first {
+            Role::Leader(Leader(ForkLocal::new(member)))
+        } else {
+            Role::Follower(Follower { member, began })
         }
     }
 }

@@ -196,7 +196,8 @@ impl CacheGuard {
             let _ = self.failure.set(Error::new(ErrorKind::LoadFailed, message));
         }
         if self.purpose == Purpose::Refresh && !self.is_forked() {
-            let (name, error) = (self.slot.name.clone(), error.to_owned());
+            let name = self.slot.name.clone();
+            let error = error.to_owned();
             let log =
                 move || tracing::warn!(%name, %error, "could not refresh a stale cache entry");
             self.slot.kv.runtime.env.log(log);

@@ -86,7 +86,9 @@ impl Local {
         if entries.len() == self.capacity {
             entries.pop_lru();
         }
-        let (kv, name, watch) = (slot.kv.clone(), slot.name.clone(), CancellationToken::new());
+        let kv = slot.kv.clone();
+        let name = slot.name.clone();
+        let watch = CancellationToken::new();
         entries.put(name.clone(), LocalEntry { entry: entry.clone(), until, watch: watch.clone() });
         drop(entries);
         // The entry expires before the first poll, so it costs the store one request.

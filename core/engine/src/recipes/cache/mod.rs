@@ -101,7 +101,8 @@ impl Client {
         let name = Name::from_caller(name)?;
         options.validate()?;
         let lock_options = options.lock_options(self.defaults())?;
-        let (client, local) = (self.clone(), ForkSafeOnce::new());
+        let client = self.clone();
+        let local = ForkSafeOnce::new();
         let shared = Arc::new(Shared { client, name, options, lock_options, local });
         Ok(Cache { shared, function: None })
     }
@@ -300,7 +301,8 @@ impl Cache {
     fn slot(&self, key: &str) -> Result<Slot> {
         crate::misuse::reject_object_text("key", key)?;
         let Shared { client, name: cache, options, local, .. } = &*self.shared;
-        let (prefix, len) = (Name::RESERVED_PREFIX, cache.as_str().len());
+        let prefix = Name::RESERVED_PREFIX;
+        let len = cache.as_str().len();
         if len + key.len() > Self::MAX_KEY {
             return Err(Error::invalid_input(format!(
                 "the key {} and the name of cache {cache} have {} bytes together: at most {} are \

@@ -125,7 +125,8 @@ impl Slot {
     }
 
     async fn read(&self) -> Result<Option<CacheEntry>> {
-        let (sent, epoch) = (self.kv.runtime.env.now(), self.local.epoch());
+        let sent = self.kv.runtime.env.now();
+        let epoch = self.local.epoch();
         if let Some(entry) = self.local.get(&self.name, sent) {
             return Ok(Some(entry));
         }
@@ -169,9 +170,10 @@ impl Slot {
     pub(super) async fn invalidate(&self) -> Result<()> {
         let tombstone = record::write(RECORD_TAG, &State::Invalidated, &[])?;
         self.overwrite(|found| {
-            Ok(match found.is_none_or(|entry| entry.value == tombstone) {
-                true => UpdateAction::Done(()),
-                false => UpdateAction::Write(tombstone.clone(), Some(TOMBSTONE_TTL), ()),
+            Ok(if found.is_none_or(|entry| entry.value == tombstone) {
+                UpdateAction::Done(())
+            } else {
+                UpdateAction::Write(tombstone.clone(), Some(TOMBSTONE_TTL), ())
             })
         })
         .await
@@ -208,14 +210,18 @@ impl Slot {
             let ttl = record::ttl(lease.state().ttl(), found);
             Ok(UpdateAction::Write(encode_claim(id, kept, ttl)?, Some(ttl), true))
         };
-        let claimed = match for_write {
-            true => self.overwrite(claim).await?,
-            false => self.kv.update(&self.name, claim).await?,
+        let claimed = if for_write {
+            self.overwrite(claim).await?
+        } else {
+            self.kv.update(&self.name, claim).await?
         };
         if claimed {
-            let (id, name, state) = (id.to_owned(), self.name.clone(), Arc::clone(lease.state()));
+            let id = id.to_owned();
+            let name = self.name.clone();
+            let state = Arc::clone(lease.state());
             record::keep_alive(lease, move |found| {
-                let (current, ttl) = (decode(&name, found)?, record::ttl(state.ttl(), found));
+                let current = decode(&name, found)?;
+                let ttl = record::ttl(state.ttl(), found);
                 let is_intact = current.is_claimed_by(&id);
                 is_intact.then(|| encode_claim(&id, current.cached, ttl)).transpose()
             });
@@ -257,7 +263,8 @@ impl Slot {
 
     /// Returns the record for `value`, and its ttl.
     fn encode_value(&self, id: &str, value: Option<&[u8]>) -> Result<(Vec<u8>, Duration)> {
-        let (absent, bytes) = (value.is_none(), value.unwrap_or_default());
+        let absent = value.is_none();
+        let bytes = value.unwrap_or_default();
         if bytes.len() > Cache::MAX_VALUE {
             return Err(Error::invalid_input(format!(
                 "the value for {} has {} bytes: at most {} are allowed; compress it, or cache a \

@@ -184,7 +184,8 @@ impl Campaign {
         // Reject a name that another recipe uses before waiting.
         let env = &kv_client.runtime.env;
         let until = self.lock.wait_deadline(env);
-        let (attempt, reader) = (self.election.client.attempt()?, kv_client.until(until));
+        let attempt = self.election.client.attempt()?;
+        let reader = kv_client.until(until);
         let policy = self.lock.options().on_unavailable;
         let entry = attempt.fail_fast(policy, &name, Box::pin(reader.get(&name))).await?;
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
@@ -211,11 +212,13 @@ impl Campaign {
         kv_client: &KvClient,
         until: BootTime,
     ) -> Result<Leadership> {
-        let (name, kv_client) = (lease.name().clone(), kv_client.clone());
+        let name = lease.name().clone();
+        let kv_client = kv_client.clone();
         lease.on_close(OnClose::Stop);
         // If the lease is lost, for example at shutdown, mark the record so that observers do not
         // have to wait for the lease to expire.
-        let (callback_client, fencing_token) = (kv_client.clone(), lease.stored_token());
+        let callback_client = kv_client.clone();
+        let fencing_token = lease.stored_token();
         lease.on_lost(move |reason| {
             drop(spawn_mark_resigned(
                 callback_client,
@@ -270,7 +273,8 @@ impl Leadership {
     }
 
     fn keep_record_alive(&self) {
-        let (name, fencing_token) = (self.lease.name().clone(), self.lease.stored_token());
+        let name = self.lease.name().clone();
+        let fencing_token = self.lease.stored_token();
         let proclaimed = Arc::clone(&self.proclaimed);
         record::keep_alive(&self.lease, move |entry| {
             Ok(match record::read::<LeaderRecord>(RECORD_TAG, &name, entry)? {
@@ -284,7 +288,8 @@ impl Leadership {
     }
 
     async fn write(&self, kv_client: &KvClient, value: &[u8]) -> Result<()> {
-        let (name, fencing_token) = (self.lease.name(), self.lease.stored_token());
+        let name = self.lease.name();
+        let fencing_token = self.lease.stored_token();
         check_value_len(name, value)?;
         self.lease.check(Duration::ZERO)?;
         let encoded =
@@ -393,7 +398,8 @@ async fn mark_resigned(kv_client: &KvClient, name: &Name, fencing_token: u64) {
 }
 
 fn check_value_len(name: &Name, value: &[u8]) -> Result<()> {
-    let (len, max) = (value.len(), Election::MAX_VALUE);
+    let len = value.len();
+    let max = Election::MAX_VALUE;
     debug_assert!(max < KvEntry::MAX_VALUE);
     if len <= max {
         return Ok(());

@@ -167,7 +167,8 @@ impl Job {
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if one is invalid.
     pub fn validate(&self) -> Result<()> {
-        let (name, options) = (Name::from_caller(&self.name)?, self.lock.options());
+        let name = Name::from_caller(&self.name)?;
+        let options = self.lock.options();
         JobRecord::key(&name)?;
         let invalid = |option, value: Duration, allowed| {
             let message = format!("{option} of job {name} is {value:?}: expected {allowed}");
@@ -272,7 +273,8 @@ impl fmt::Debug for Job {
 
 /// Returns a job's validated name, and the client for its record.
 fn open_record(client: &Client, name: &str) -> Result<(Name, KvClient)> {
-    let (name, kv_client) = (Name::from_caller(name)?, client.kv_client()?);
+    let name = Name::from_caller(name)?;
+    let kv_client = client.kv_client()?;
     let capabilities = kv_client.store.capabilities();
     // Without `transfer`, there is no alternative to suggest, and the first request fails.
     if kv_client.store.kv().is_none() && capabilities.transfer {

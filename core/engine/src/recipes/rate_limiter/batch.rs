@@ -20,7 +20,8 @@ type Decisions = Vec<Result<RateDecision>>;
 /// Decides `request` as part of the next batch.
 pub(super) async fn decide(kv_client: &KvClient, request: &RateRequest) -> Result<RateDecision> {
     let lanes = kv_client.extension::<Lanes<Name, RateRequest, Result<RateDecision>>>();
-    let (env, shared) = (&kv_client.runtime.env, kv_client.clone());
+    let env = &kv_client.runtime.env;
+    let shared = kv_client.clone();
     // The callers retry, each for as long as it is willing to.
     let run =
         move |requests| update(shared.until(shared.runtime.env.now() + REQUEST_TIMEOUT), requests);
@@ -28,10 +29,12 @@ pub(super) async fn decide(kv_client: &KvClient, request: &RateRequest) -> Resul
 }
 
 async fn update(kv_client: KvClient, requests: Vec<RateRequest>) -> Result<Decisions> {
-    let (env, requests) = (&kv_client.runtime.env, Arc::<[_]>::from(requests));
+    let env = &kv_client.runtime.env;
+    let requests = Arc::<[_]>::from(requests);
     let name = &requests[0].name;
     let decisions = Arc::new(Mutex::new(Ok(Vec::new())));
-    let (batch, result) = (Arc::clone(&requests), Arc::clone(&decisions));
+    let batch = Arc::clone(&requests);
+    let result = Arc::clone(&decisions);
     let change = Box::new(move |entry: Option<&KvEntry>, now| {
         let taken = take_all(&batch, entry, now);
         *lock(&result) = taken.clone().map(|(decisions, _)| decisions);
@@ -41,7 +44,8 @@ async fn update(kv_client: KvClient, requests: Vec<RateRequest>) -> Result<Decis
         modified.await?;
         return lock(&decisions).clone();
     }
-    let (store_time, read_at) = (kv_client.store_time(name).await?, env.now());
+    let store_time = kv_client.store_time(name).await?;
+    let read_at = env.now();
     let update = kv_client.update(name, |entry| {
         // Counting from the response gives a time that the store's clock has already reached.
         let now = store_time.map_or_else(

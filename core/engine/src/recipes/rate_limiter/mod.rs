@@ -152,7 +152,8 @@ impl RateLimiter {
         request: &RateRequest,
         deadline: BootTime,
     ) -> Result<RateDecision> {
-        let (env, RateRequest { name, weight, .. }) = (&kv_client.runtime.env, request);
+        let env = &kv_client.runtime.env;
+        let RateRequest { name, weight, .. } = request;
         let timeout = |reason: &str| {
             let message =
                 format!("rate limiter {name} cannot admit weight {weight} in time: {reason}");
@@ -161,9 +162,10 @@ impl RateLimiter {
         let Ok(queue) = self.queue.get_or_try_init(|| Ok::<_, Infallible>(Mutex::new(())));
         let mut turn = None;
         loop {
-            let decision = match self.fail_open || deadline <= env.now() {
-                true => self.decide_or_fail_fast(&kv_client.until(deadline), request).await?,
-                false => decide(&kv_client.until(deadline), request).await?,
+            let decision = if self.fail_open || deadline <= env.now() {
+                self.decide_or_fail_fast(&kv_client.until(deadline), request).await?
+            } else {
+                decide(&kv_client.until(deadline), request).await?
             };
             if decision.allowed {
                 return Ok(decision);

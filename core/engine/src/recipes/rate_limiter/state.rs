@@ -40,7 +40,8 @@ fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error
 
 impl State {
     pub(super) fn new(request: &RateRequest) -> Self {
-        let (algorithm, window) = (request.algorithm.code().to_owned(), request.window_us);
+        let algorithm = request.algorithm.code().to_owned();
+        let window = request.window_us;
         Self { algorithm, window, at: 0, used: 0.0, ids: String::new(), log: VecDeque::new() }
     }
 

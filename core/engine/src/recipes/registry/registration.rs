@@ -101,7 +101,8 @@ impl RegistrationBuilder {
     /// * [`Lost`](ErrorKind::Lost) if the lease was lost before the metadata was published.
     pub async fn acquire(self) -> Result<Registration> {
         self.options.validate()?;
-        let (service, kv_client) = (self.service.name()?, self.service.client.kv_client()?);
+        let service = self.service.name()?;
+        let kv_client = self.service.client.kv_client()?;
         let env = kv_client.runtime.env.clone();
         let id = self.id.unwrap_or_else(|| hex_id(env.attempt_id().as_bytes()));
         let lock = self.service.client.lock(lock_name(&service, &id)?).with_options(self.options);
@@ -245,7 +246,8 @@ impl Publisher {
     /// `track_in_flight` is set, shutdown waits for the task, as it does for a release.
     fn spawn_remove(self: &Arc<Self>, track_in_flight: bool) -> oneshot::Receiver<()> {
         *lock(&self.metadata) = None;
-        let (publisher, runtime) = (Arc::clone(self), &self.kv_client.runtime);
+        let publisher = Arc::clone(self);
+        let runtime = &self.kv_client.runtime;
         let in_flight =
             track_in_flight.then(|| runtime.reaper.track_in_flight(&self.kv_client.store));
         let (done, removed) = oneshot::channel();
@@ -276,7 +278,9 @@ impl Publisher {
     ) -> Result<UpdateAction<()>> {
         let value = record::write(RECORD_TAG, members, b"")?;
         if value.len() > KvEntry::MAX_VALUE {
-            let (service, count, len) = (&self.service, members.len(), value.len());
+            let service = &self.service;
+            let count = members.len();
+            let len = value.len();
             return Err(Error::invalid_input(format!(
                 "the ids and metadata of the {count} instances of service {service} would take {len} \
                  bytes, but at most {} are allowed; use less metadata, or split the service",

@@ -75,7 +75,8 @@ impl ServiceWatcher {
     ///   watcher can be used again.
     pub async fn recv(&mut self) -> Result<Vec<ServiceInstance>> {
         self.stream = StreamState::Idle;
-        let (name, kv_client) = (self.service.name()?, self.service.client.kv_client()?);
+        let name = self.service.name()?;
+        let kv_client = self.service.client.kv_client()?;
         loop {
             let next_check = self.leases.values().flatten().map(|lease| lease.next_check).min();
             let next_check = next_check.unwrap_or(BootTime::NEVER);

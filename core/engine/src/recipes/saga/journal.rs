@@ -41,7 +41,8 @@ impl Journal {
         lease: Lease,
         prepare: impl Fn(Option<Progress>) -> Result<Progress>,
     ) -> Result<Self> {
-        let (kv_client, key) = (saga.client.kv_client()?, lease.name());
+        let kv_client = saga.client.kv_client()?;
+        let key = lease.name();
         let active = lease
             .while_held(Active::enter(&kv_client, key))
             .await
@@ -109,8 +110,10 @@ impl Journal {
         drop(cached);
         if applied && to.state == SagaState::Failed {
             let status = to.status(&self.id);
-            let (saga, id) = (&self.saga.name, &self.id);
-            let (step, error) = (status.step, status.last_error);
+            let saga = &self.saga.name;
+            let id = &self.id;
+            let step = status.step;
+            let error = status.last_error;
             tracing::error!(saga, id, step, error, "a compensation failed; the saga needs a retry");
         }
         Ok(applied)

@@ -316,7 +316,8 @@ impl Saga {
 
     fn validate(&self) -> Result<()> {
         validate_ttl(self.ttl)?;
-        let (count, retention) = (self.steps.len(), self.retention);
+        let count = self.steps.len();
+        let retention = self.retention;
         if !(1..=MAX_STEPS).contains(&count) {
             return Err(self.invalid(&format!("there are {count} steps: 1 to 100 are allowed")));
         }
@@ -333,8 +334,8 @@ impl Saga {
             }
         }
         // A resumed saga acquires the locks of all its steps together.
-        let (locks, max) =
-            (self.steps.iter().flat_map(|it| &it.locks).count(), MultiLock::MAX_LOCKS);
+        let locks = self.steps.iter().flat_map(|it| &it.locks).count();
+        let max = MultiLock::MAX_LOCKS;
         if locks > max {
             return Err(
                 self.invalid(&format!("there are {locks} locks: at most {max} are allowed"))

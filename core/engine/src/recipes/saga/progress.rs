@@ -224,7 +224,8 @@ impl Progress {
             let remaining = self.step;
             return self.compensate(remaining);
         }
-        let (total, max) = (self.data.len() + result.map_or(0, <[u8]>::len), Saga::MAX_DATA);
+        let total = self.data.len() + result.map_or(0, <[u8]>::len);
+        let max = Saga::MAX_DATA;
         if total > max {
             let error =
                 format!("the input and the results have {total} bytes: at most {max} are allowed");

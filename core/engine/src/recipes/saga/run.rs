@@ -34,7 +34,8 @@ pub struct SagaRun {
 impl SagaRun {
     pub(super) fn new(journal: Journal) -> Result<Self> {
         let owner = journal.saga.client.new_owner()?;
-        let (held, last_attempt) = (Mutex::new(Some(Vec::new())), tokio::sync::Mutex::default());
+        let held = Mutex::new(Some(Vec::new()));
+        let last_attempt = tokio::sync::Mutex::default();
         Ok(Self { held, journal: Arc::new(journal), owner, last_attempt, is_recovering: false })
     }
 
@@ -102,7 +103,8 @@ impl SagaRun {
     }
 
     async fn next_task(&self) -> Result<Option<SagaTask>> {
-        let (journal, mut last_attempt) = (&self.journal, self.last_attempt.lock().await);
+        let journal = &self.journal;
+        let mut last_attempt = self.last_attempt.lock().await;
         if last_attempt.as_ref().is_some_and(|attempt| attempt.is_held()) {
             return Err(Error::invalid_input(format!(
                 "{} has a task in progress: release it before requesting the next",
@@ -119,8 +121,8 @@ impl SagaRun {
                 return Ok(None);
             }
             self.lease().check(Duration::ZERO)?;
-            let (step, policy) =
-                (&journal.saga.steps[progress.step], journal.saga.policy(&progress));
+            let step = &journal.saga.steps[progress.step];
+            let policy = journal.saga.policy(&progress);
             let next = if progress.in_flight {
                 let error = self.interruption(last_attempt.as_deref(), step.timeout);
                 progress.clone().fail(&error, policy.max_attempts)
@@ -156,7 +158,8 @@ impl SagaRun {
     /// Begins an attempt. Returns `None` if a lease was lost or the record changed in the meantime.
     async fn attempt(&self, progress: &Progress) -> Result<Option<SagaTask>> {
         let Journal { saga, id, kv_client, .. } = &*self.journal;
-        let (env, step) = (&kv_client.runtime.env, &saga.steps[progress.step]);
+        let env = &kv_client.runtime.env;
+        let step = &saga.steps[progress.step];
         self.release_unneeded(progress).await;
         let delay = saga.policy(progress).delay(progress.attempts);
         if !delay.is_zero() {
@@ -186,7 +189,8 @@ impl SagaRun {
     }
 
     async fn acquire_missing(&self, progress: &Progress, wait: Duration) -> Result<()> {
-        let (saga, mut missing) = (&self.journal.saga, progress.required_locks());
+        let saga = &self.journal.saga;
+        let mut missing = progress.required_locks();
         for lease in lock(&self.held).iter().flatten() {
             missing.remove(lease.name().as_str());
         }

@@ -48,7 +48,8 @@ impl SagaRetry {
     /// Returns a policy of `max_attempts` attempts, with delays from 100 ms to 10 s.
     #[must_use]
     pub const fn attempts(max_attempts: u32) -> Self {
-        let (initial_delay, max_delay) = (Duration::from_millis(100), Duration::from_secs(10));
+        let initial_delay = Duration::from_millis(100);
+        let max_delay = Duration::from_secs(10);
         Self { max_attempts, initial_delay, max_delay }
     }
 

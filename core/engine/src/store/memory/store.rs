@@ -127,9 +127,10 @@ impl Shared {
     }
 
     pub(super) fn ensure_available(&self) -> Result<()> {
-        match self.unavailable.load(Ordering::Acquire) {
-            true => Err(Error::new(ErrorKind::StoreUnavailable, "simulated outage of the store")),
-            false => Ok(()),
+        if self.unavailable.load(Ordering::Acquire) {
+            Err(Error::new(ErrorKind::StoreUnavailable, "simulated outage of the store"))
+        } else {
+            Ok(())
         }
     }
 

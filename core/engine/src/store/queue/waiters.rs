@@ -173,10 +173,12 @@ impl WaiterRegistry {
     /// Returns when the next heartbeat is due. The head of the queue sends it just after `delay`,
     /// because it may be waiting for a lease to expire.
     pub(super) fn heartbeat_time(&self, delay: Duration, is_head: bool) -> BootTime {
-        let (at, alignment) = (self.env.now() + delay, HEARTBEAT_ALIGNMENT.as_nanos() as u64);
-        match is_head {
-            true => at + Duration::from_millis(1),
-            false => BootTime::from_nanos(at.as_nanos().next_multiple_of(alignment)),
+        let at = self.env.now() + delay;
+        let alignment = HEARTBEAT_ALIGNMENT.as_nanos() as u64;
+        if is_head {
+            at + Duration::from_millis(1)
+        } else {
+            BootTime::from_nanos(at.as_nanos().next_multiple_of(alignment))
         }
     }
 
@@ -189,7 +191,8 @@ impl WaiterRegistry {
             return;
         }
         state.locks.set_due_by(name, due);
-        let (spawn, wake) = (state.locks.needs_task(), state.locks.needs_wakeup(self.env.now()));
+        let spawn = state.locks.needs_task();
+        let wake = state.locks.needs_wakeup(self.env.now());
         drop(state);
         if spawn {
             self.env.spawn(Box::pin(Arc::clone(self).run()));
@@ -222,8 +225,8 @@ impl WaiterRegistry {
 
     async fn send_heartbeats(self: Arc<Self>, heartbeats: Vec<Heartbeat>) {
         let sent = self.env.now();
-        let (batch, progress) =
-            (self.backend.heartbeat(&heartbeats), || self.backend.last_response_at());
+        let batch = self.backend.heartbeat(&heartbeats);
+        let progress = || self.backend.last_response_at();
         let responses =
             self.availability.request(sent + MAX_OUTAGE, REQUEST_TIMEOUT, progress, batch).await;
         let responses = match responses {
@@ -233,7 +236,8 @@ impl WaiterRegistry {
             }
             Err(error) => {
                 let responses = heartbeats.iter().map(|it| self.after_failure(it, &error));
-                let (responses, locks) = (responses.collect(), heartbeats.len());
+                let responses = responses.collect();
+                let locks = heartbeats.len();
                 self.env.log(move || tracing::warn!(%error, locks, "heartbeat failed"));
                 return self.on_responses(&heartbeats, None, responses);
             }

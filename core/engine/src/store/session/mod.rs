@@ -42,9 +42,8 @@ pub fn spawn_shared<T: Clone + Send + 'static>(
 pub async fn try_each(
     requests: Vec<impl Future<Output = Result<TryAcquire>>>,
 ) -> Result<Vec<TryAcquire>> {
-    let own_error = |error: Error| match error.kind().is_rejection() {
-        true => Ok(TryAcquire::Rejected(error)),
-        false => Err(error),
+    let own_error = |error: Error| {
+        if error.kind().is_rejection() { Ok(TryAcquire::Rejected(error)) } else { Err(error) }
     };
     join_all(requests).await.into_iter().map(|result| result.or_else(own_error)).collect()
 }

@@ -25,7 +25,8 @@ pub(in crate::sys) fn id() -> std::io::Result<String> {
     let mut fields = [0_u64; 6];
     // SAFETY: the length is the buffer's, and the last argument is optional.
     let status = unsafe {
-        let (buffer, length) = (fields.as_mut_ptr().cast(), size_of::<[u64; 6]>() as u32);
+        let buffer = fields.as_mut_ptr().cast();
+        let length = size_of::<[u64; 6]>() as u32;
         NtQuerySystemInformation(SystemTimeOfDayInformation, buffer, length, std::ptr::null_mut())
     };
     if status < 0 {

@@ -191,8 +191,10 @@ impl SlotMap {
 impl Refresh for SlotMap {
     fn refresh(self: Arc<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
-            let (env, mut candidates) = (&self.env, self.candidates().into_iter());
-            let (mut queries, mut error) = (FuturesUnordered::new(), Error::no_response());
+            let env = &self.env;
+            let mut candidates = self.candidates().into_iter();
+            let mut queries = FuturesUnordered::new();
+            let mut error = Error::no_response();
             let deadline = env.now() + REFRESH_TIMEOUT;
             while env.now() < deadline {
                 queries.extend(candidates.next().map(|address| self.read_slots(address)));
@@ -222,7 +224,8 @@ fn parse_range(range: &Value, default_host: &str) -> Option<SlotRange> {
         Some((host.to_owned(), int(port)?))
     };
     let [first, last, primary, replicas @ ..] = list(range)? else { return None };
-    let (first, last): (usize, usize) = (int(first)?, int(last)?);
+    let first: usize = int(first)?;
+    let last: usize = int(last)?;
     (first <= last && last < SLOTS).then_some(SlotRange {
         slots: first..=last,
         primary: address(primary)?,

@@ -106,7 +106,8 @@ impl Ballot {
             if previous.get().is_some_and(|response| !needed(response)) {
                 return previous;
             }
-            let (nodes, call) = (Arc::clone(&self.nodes), Arc::clone(&call));
+            let nodes = Arc::clone(&self.nodes);
+            let call = Arc::clone(&call);
             spawn(&self.nodes, call.role, async move {
                 let previous = previous.wait().await;
                 if needed(previous) { nodes.deliver(index, &call).await } else { previous.clone() }
@@ -170,9 +171,10 @@ impl<T> Tally<'_, T> {
             |it: &&Error| it.kind() != ErrorKind::StoreUnavailable && !it.is_transient();
         let permanent: Vec<_> =
             self.errors.iter().map(|(_, it)| *it).filter(is_permanent).collect();
-        let kind = match self.prevents_majority(permanent.len()) {
-            true => permanent[0].kind(),
-            false => ErrorKind::StoreUnavailable,
+        let kind = if self.prevents_majority(permanent.len()) {
+            permanent[0].kind()
+        } else {
+            ErrorKind::StoreUnavailable
         };
         let mut message = format!("no majority of the {} Redlock nodes agreed", self.nodes.count());
         for (index, error) in &self.errors {

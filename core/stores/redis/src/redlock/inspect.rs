@@ -106,7 +106,8 @@ impl<'a> Tally<'a> {
 
 /// Returns one node's keys that match `pattern`.
 async fn scan(nodes: Arc<Nodes>, index: usize, pattern: String) -> Result<Vec<String>> {
-    let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
+    let mut cursor = "0".to_owned();
+    let mut found = Vec::new();
     loop {
         let mut scan = cmd("SCAN");
         scan.arg((&cursor, "MATCH", &pattern, "COUNT", SCAN_COUNT));

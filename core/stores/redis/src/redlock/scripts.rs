@@ -25,7 +25,8 @@ pub(super) struct Scripts {
 
 impl Scripts {
     pub(super) fn new() -> Self {
-        let (common, node) = (include_str!("../lua/common.lua"), include_str!("lua/node.lua"));
+        let common = include_str!("../lua/common.lua");
+        let node = include_str!("lua/node.lua");
         macro_rules! script {
             ($name:literal) => {
                 Arc::new(Script::new(

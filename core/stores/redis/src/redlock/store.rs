@@ -139,11 +139,10 @@ impl Store for RedlockStore {
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         Box::pin(async move {
             let results = join_all(leases.iter().map(|lease| self.renew_one(lease))).await;
-            match results.iter().all(Result::is_err) {
-                true => results.into_iter().collect(),
-                false => {
-                    Ok(results.into_iter().map(|it| it.unwrap_or(RenewResponse::Failed)).collect())
-                }
+            if results.iter().all(Result::is_err) {
+                results.into_iter().collect()
+            } else {
+                Ok(results.into_iter().map(|it| it.unwrap_or(RenewResponse::Failed)).collect())
             }
         })
     }

@@ -34,9 +34,10 @@ impl RedisUrl {
                 continue;
             }
             // The name may be the rest of a password with an unescaped `&`.
-            let name = match url.query_pairs().any(|(name, _)| name.ends_with("password")) {
-                true => "(in a password, write & as %26)".to_owned(),
-                false => quote_truncated(&redacted(&name)).to_string(),
+            let name = if url.query_pairs().any(|(name, _)| name.ends_with("password")) {
+                "(in a password, write & as %26)".to_owned()
+            } else {
+                quote_truncated(&redacted(&name)).to_string()
             };
             return Err(invalid(&format!("has an unknown parameter {name}; see docs/redis.md")));
         }
@@ -105,7 +106,8 @@ impl RedisUrl {
     }
 
     fn apply_tls_parameter(&mut self, name: &str, value: &str) -> Result<bool> {
-        let (options, path) = (&mut *self.tls_options, value.to_owned());
+        let options = &mut *self.tls_options;
+        let path = value.to_owned();
         match (name, value.to_lowercase().trim_start_matches("cert_")) {
             ("ca" | "ssl_ca_certs" | "ssl_certfile" | "ssl_keyfile", _) if value.is_empty() => {
                 return Err(expected(name, "a file path"));
@@ -124,9 +126,10 @@ impl RedisUrl {
             ("ssl_check_hostname", _) => return Err(expected(name, "true or false")),
             _ => return Ok(false),
         }
-        match self.tls {
-            true => Ok(true),
-            false => Err(invalid(&format!("has {name}, which requires the rediss scheme"))),
+        if self.tls {
+            Ok(true)
+        } else {
+            Err(invalid(&format!("has {name}, which requires the rediss scheme")))
         }
     }
 
@@ -158,7 +161,8 @@ impl RedisUrl {
 
     /// Returns the parameters that differ from their defaults, except for credentials.
     pub(super) fn parameters(&self) -> impl Iterator<Item = (&str, Option<String>)> {
-        let (tls, text) = (&self.tls_options, |text: &str| text.to_owned());
+        let tls = &self.tls_options;
+        let text = |text: &str| text.to_owned();
         let is_socket = matches!(self.topology, Topology::Unix(_));
         let entry = |(from, to): &(Address, Address)| [from, to].map(format_address).join("=");
         let map = self.seeds().into_iter().flat_map(|seeds| &seeds.address_map).map(entry);

@@ -31,9 +31,12 @@ pub(crate) async fn check_time_columns(
         }
         _ => return Ok(None),
     };
-    let change = |column| match sql.postgres {
-        true => format!("ALTER {column} TYPE TIMESTAMP(3)"),
-        false => format!("MODIFY {column} DATETIME(3) NOT NULL"),
+    let change = |column| {
+        if sql.postgres {
+            format!("ALTER {column} TYPE TIMESTAMP(3)")
+        } else {
+            format!("MODIFY {column} DATETIME(3) NOT NULL")
+        }
     };
     let message = format!("the column lock_until of {table} {problem}");
     let changes = ["lock_until", "locked_at"].map(change).join(", ");
@@ -46,13 +49,14 @@ async fn query(connection: &mut dyn Connection, sql: &str) -> Result<Vec<Row>> {
 }
 
 fn column_sql(sql: &Statements, table: &str) -> String {
-    let is_table = match sql.postgres {
-        true => format!(
+    let is_table = if sql.postgres {
+        format!(
             "format('%I.%I', table_schema, table_name) IN (SELECT format('%I.%I', nspname, relname) \
-             FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass({}))",
+         FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass({}))",
             sql.text(Some(table))
-        ),
-        false => format!("table_schema = DATABASE() AND table_name = '{table}'"),
+        )
+    } else {
+        format!("table_schema = DATABASE() AND table_name = '{table}'")
     };
     format!(
         "SELECT data_type, datetime_precision FROM information_schema.columns \

@@ -18,11 +18,14 @@ pub(super) struct ShedLockStatements<'a> {
 impl ShedLockStatements<'_> {
     /// Takes the lock if it is free. A repeated request extends its own lease.
     pub(super) fn acquire(&self, request: &AcquireRequest) -> String {
-        let (table, now, name) = (self.table, self.now(), self.text(request.name.as_str()));
+        let table = self.table;
+        let now = self.now();
+        let name = self.text(request.name.as_str());
         // Both forms lock an existing row.
-        let on_conflict = match self.sql.postgres {
-            true => "ON CONFLICT (name) DO UPDATE SET locked_by = '' WHERE false",
-            false => "ON DUPLICATE KEY UPDATE name = name",
+        let on_conflict = if self.sql.postgres {
+            "ON CONFLICT (name) DO UPDATE SET locked_by = '' WHERE false"
+        } else {
+            "ON DUPLICATE KEY UPDATE name = name"
         };
         let insert = format!(
             "INSERT INTO {table} (name, lock_until, locked_at, locked_by) \
@@ -65,7 +68,8 @@ impl ShedLockStatements<'_> {
                 format!("REPLACE(locked_by, '{}', '{}')", from.to_hex(), to.attempt_id.to_hex())
             }
         };
-        let (until, repeated) = (self.after(to.ttl + to.lock_delay), written_by(to.attempt_id));
+        let until = self.after(to.ttl + to.lock_delay);
+        let repeated = written_by(to.attempt_id);
         // MySQL assigns from left to right, so `locked_by` must come last.
         let set = format!(
             "lock_until = CASE WHEN {repeated} THEN GREATEST(lock_until, {until}) ELSE {until} END, \
@@ -103,15 +107,19 @@ impl ShedLockStatements<'_> {
     }
 
     fn transaction(&self, lock_row: String, name: &Name, set: &str, condition: &str) -> String {
-        let (table, key) = (self.table, self.text(name.as_str()));
+        let table = self.table;
+        let key = self.text(name.as_str());
         let update = format!("UPDATE {table} SET {set} WHERE name = {key} AND ({condition})");
         format!("{}; {}", self.sql.begin(), self.sql.end(&[lock_row, update, self.read(name)]))
     }
 
     fn select(&self, condition: &str) -> String {
-        let micros = |from: &str, to: &str| match self.sql.postgres {
-            true => format!("(extract(epoch FROM {to} - {from}) * 1000000)::bigint"),
-            false => format!("TIMESTAMPDIFF(MICROSECOND, {from}, {to})"),
+        let micros = |from: &str, to: &str| {
+            if self.sql.postgres {
+                format!("(extract(epoch FROM {to} - {from}) * 1000000)::bigint")
+            } else {
+                format!("TIMESTAMPDIFF(MICROSECOND, {from}, {to})")
+            }
         };
         format!(
             "SELECT name, locked_by, GREATEST({}, 0), {} FROM {} WHERE {condition}",
@@ -123,18 +131,21 @@ impl ShedLockStatements<'_> {
 
     /// The time, rounded down to the columns' precision, so that a released lock is free at once.
     fn now(&self) -> &'static str {
-        match self.sql.postgres {
-            true => "date_trunc('milliseconds', timezone('utc', statement_timestamp()))",
-            false => "UTC_TIMESTAMP(3)",
+        if self.sql.postgres {
+            "date_trunc('milliseconds', timezone('utc', statement_timestamp()))"
+        } else {
+            "UTC_TIMESTAMP(3)"
         }
     }
 
     /// Returns a time that is at least `duration` from now, despite the rounding.
     fn after(&self, duration: Duration) -> String {
-        let (now, millis) = (self.now(), duration.as_nanos().div_ceil(1_000_000) + 1);
-        match self.sql.postgres {
-            true => format!("{now} + interval '1 millisecond' * {millis}"),
-            false => format!("TIMESTAMPADD(MICROSECOND, {millis}000, {now})"),
+        let now = self.now();
+        let millis = duration.as_nanos().div_ceil(1_000_000) + 1;
+        if self.sql.postgres {
+            format!("{now} + interval '1 millisecond' * {millis}")
+        } else {
+            format!("TIMESTAMPADD(MICROSECOND, {millis}000, {now})")
         }
     }
 

@@ -82,7 +82,7 @@ fn errors_name_the_invalid_part() {
         ("jdbc:mariadb://u@h/d?timezone=UTC&dialect=shedlock", "time zone"),
         ("mysql://u@h/d?schema=s", "\"schema\""),
     ] {
-        let error = SqlUrl::parse(text).err().expect(text);
+        let error = SqlUrl::parse(text).expect_err(text);
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
         assert!(error.message().contains(fragment), "{text}: {error}");
     }

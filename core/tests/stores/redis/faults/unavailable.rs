@@ -49,9 +49,12 @@ fn promote(fixture: &Fixture<'_>) {
 fn replica_grants_nothing(fixture: &Fixture<'_>) {
     fixture.warm_up();
     for (name, use_semaphore) in [("exclusive", false), ("permits", true)] {
-        let lock_for = |client: &leasehold::Client| match use_semaphore {
-            true => client.semaphore(name, 2).permits(2).ttl(LONG_TTL),
-            false => client.lock(name).ttl(LONG_TTL),
+        let lock_for = |client: &leasehold::Client| {
+            if use_semaphore {
+                client.semaphore(name, 2).permits(2).ttl(LONG_TTL)
+            } else {
+                client.lock(name).ttl(LONG_TTL)
+            }
         };
         let lease = lock_for(&fixture.other).acquire_blocking().expect("acquire");
         let lock = lock_for(&fixture.client);

@@ -157,7 +157,8 @@ pub(super) fn grant_readers<T: LockTable>(
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
 ) -> Result<(Option<LeaseRecord>, bool), T::Error> {
-    let (mut first, mut caller_is_waiting) = (None::<LeaseRecord>, false);
+    let mut first = None::<LeaseRecord>;
+    let mut caller_is_waiting = false;
     for reader in table.readers()? {
         if caller == Some(&reader.attempt_id) {
             caller_is_waiting = true;

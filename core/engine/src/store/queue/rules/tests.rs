@@ -66,7 +66,8 @@ fn upgrade_deadlock_reports_the_other_readers() {
 /// Otherwise every request with a previous capacity would cause a write.
 #[test]
 fn capacity_record_is_refreshed_after_half_its_lifetime() {
-    let (mut locks, half) = (Locks::default(), 12 * 3600);
+    let mut locks = Locks::default();
+    let half = 12 * 3600;
     let one = request(1, LockMode::Permits { count: 1, capacity: 2 });
     let mut table = locks.rows(&one.name);
     let change = ResizeRequest { from: 2, to: 3, version: 0 };
@@ -91,10 +92,11 @@ fn check(locks: &mut Locks, request: &AcquireRequest, at: Timestamp) -> Option<A
 #[test]
 fn held_mode_determines_which_modes_are_grantable() {
     let permits = |count, capacity| LockMode::Permits { count, capacity };
-    let (busy, conflict) = (AcquireResponse::Busy { holder: None }, |current| {
-        Some(AcquireResponse::ModeConflict { current })
-    });
-    let (writes, reads, one) = (LockMode::Exclusive, LockMode::Shared, permits(1, 4));
+    let busy = AcquireResponse::Busy { holder: None };
+    let conflict = |current| Some(AcquireResponse::ModeConflict { current });
+    let writes = LockMode::Exclusive;
+    let reads = LockMode::Shared;
+    let one = permits(1, 4);
     for (held, other, requested, expected) in [
         (writes, None, writes, None),
         (writes, None, reads, None),
@@ -122,8 +124,11 @@ fn held_mode_determines_which_modes_are_grantable() {
 const EXPIRY: u64 = 1 + TTL.as_secs() + LOCK_DELAY.as_secs();
 
 fn waiting(attempt: u8, mode: LockMode, waiter_ttl: Duration) -> AcquireRequest {
-    let (max_queue, priority, token_count) = (9, 0, 1);
-    let (handoff_ttl, heartbeat) = (TTL, TTL);
+    let max_queue = 9;
+    let priority = 0;
+    let token_count = 1;
+    let handoff_ttl = TTL;
+    let heartbeat = TTL;
     let wait = QueueOptions {
         waiter_ttl,
         handoff_ttl,
@@ -156,7 +161,8 @@ fn only_a_live_waiter_causes_a_mode_conflict() {
 
 #[test]
 fn reader_that_dies_as_its_phase_begins_is_skipped() {
-    let (mut locks, mut hand_offs) = (Locks::default(), Vec::new());
+    let mut locks = Locks::default();
+    let mut hand_offs = Vec::new();
     run_acquire(&mut locks, &request(1, LockMode::Exclusive), at(1));
     queue(&mut locks, &waiting(2, LockMode::Shared, TTL + LOCK_DELAY));
     let writer = waiting(3, LockMode::Exclusive, 2 * TTL);

@@ -23,7 +23,8 @@ pub fn transfer<T: LockTable>(
     let repeated = find_lease(table, holder.as_ref(), &to.attempt_id)?;
     let source = find_lease(table, holder.as_ref(), from)?;
     grant_waiters(table, holder, ended, None, at, handoffs)?;
-    let (until, holder_deadline) = (at.now + to.ttl + to.lock_delay, at.now + to.ttl);
+    let until = at.now + to.ttl + to.lock_delay;
+    let holder_deadline = at.now + to.ttl;
     if let Some(lease) = repeated {
         table.extend(&to.attempt_id, until, holder_deadline, at.now)?;
         return Ok(Some(lease.fencing_token));

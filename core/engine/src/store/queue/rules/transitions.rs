@@ -176,7 +176,8 @@ pub fn renew<T: LockTable>(
     lease: &LeaseRef,
     at: Timestamp,
 ) -> Result<RenewResponse, T::Error> {
-    let (until, holder_deadline) = (at.now + lease.ttl + lease.lock_delay, at.now + lease.ttl);
+    let until = at.now + lease.ttl + lease.lock_delay;
+    let holder_deadline = at.now + lease.ttl;
     if table.extend(&lease.attempt_id, until, holder_deadline, at.now)? {
         return Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay });
     }

@@ -38,7 +38,8 @@ fn outcome_after(
     events: impl FnOnce(&WaiterRegistry),
 ) -> (Option<WaitOutcome>, BootTime) {
     let registry = registry();
-    let (waiter, sent) = (register(&registry), registry.env.now().before(age));
+    let waiter = register(&registry);
+    let sent = registry.env.now().before(age);
     registry.on_queued(WAITER, sent, registry.env.now() + TTL);
     events(&registry);
     (waiter.outcome().now_or_never().flatten(), sent)
