@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::{Deployment, Kind, remove_entries};
+use super::{Deployment, Kind, join, remove_entries};
 use crate::server::{ZooKeeperEnsemble, ZooKeeperSetup};
 use crate::tier::Tier;
 
@@ -28,6 +28,12 @@ impl Deployment for ZooKeeperEnsemble {
 
     fn url_with(&self, hosts: &str) -> String {
         format!("zookeeper://{hosts}/locks")
+    }
+
+    /// Many cases send a request only once, so a stall of the machine must not end their connection.
+    /// The cases behind a proxy keep the default, because they wait for the client to reconnect.
+    fn url(&self) -> String {
+        self.url_with(&join(self.addresses())) + "?connection_timeout=30"
     }
 
     fn restart(&self) {

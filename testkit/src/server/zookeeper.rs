@@ -182,6 +182,17 @@ impl ZooKeeperEnsemble {
         self.process(index).take();
     }
 
+    /// Stops all servers (SIGSTOP) while `body` runs.
+    pub fn while_paused<T>(&self, body: impl FnOnce() -> T) -> T {
+        let for_each_server = |signal: fn(&Daemon)| {
+            (0..self.servers.len()).for_each(|index| self.process(index).iter().for_each(signal));
+        };
+        for_each_server(Daemon::pause);
+        let result = body();
+        for_each_server(Daemon::resume);
+        result
+    }
+
     /// Restarts the killed servers with their data.
     ///
     /// # Panics

@@ -19,9 +19,6 @@ use super::ZooKeeperUrl;
 use super::error::{convert, convert_connect, unavailable};
 use super::probe::{Probe, probe};
 
-/// How long a server may be silent before the next one is tried.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// How long a first connection may take before the servers are probed, and how long that may take.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -42,7 +39,7 @@ impl Connection {
     pub(super) async fn open(url: Arc<ZooKeeperUrl>, env: Env, timeout: Duration) -> Result<Self> {
         let mut connector = zk::Client::connector()
             .with_session_timeout(timeout)
-            .with_connection_timeout(CONNECTION_TIMEOUT)
+            .with_connection_timeout(url.connection_timeout)
             .with_fail_eagerly();
         if let Some(login) = &url.credentials {
             let identity = format!("{}:{}", login.user, login.password()?);

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use leasehold_engine::Result;
 use leasehold_engine::raw::url::{
@@ -17,6 +18,7 @@ use super::ZooKeeperStore;
 
 const STORE: &str = "ZooKeeper";
 const DEFAULT_PORT: u16 = 2181;
+const DEFAULT_CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A parsed ZooKeeper URL. It is never displayed with its credentials.
 #[derive(Clone, PartialEq)]
@@ -32,6 +34,8 @@ pub struct ZooKeeperUrl {
     pub(super) creator_acl: bool,
     /// How nodes are named: `?dialect=`.
     pub(super) dialect: ZooKeeperDialect,
+    /// How long a server may be silent before the next one is tried: `?connection_timeout=`.
+    pub(super) connection_timeout: Duration,
     /// Present with `?ca=`.
     pub(super) tls: Option<TlsOptions>,
 }
@@ -51,8 +55,8 @@ impl ZooKeeperUrl {
     pub fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(text)?;
         let url = &urls[0];
-        let [acl, dialect, ca, cert, key, password_file] =
-            parameters(url, STORE, ["acl", "dialect", "ca", "cert", "key", "password_file"])?;
+        let names = ["acl", "dialect", "connection_timeout", "ca", "cert", "key", "password_file"];
+        let [acl, dialect, timeout, ca, cert, key, password_file] = parameters(url, STORE, names)?;
         let credentials = Login::parse(url, STORE, password_file)?;
         let creator_acl = match acl.as_deref() {
             None => credentials.is_some(),
@@ -65,13 +69,28 @@ impl ZooKeeperUrl {
             Some("kazoo") => ZooKeeperDialect::Kazoo,
             Some(_) => return invalid("has an invalid value for dialect; write curator or kazoo"),
         };
+        let connection_timeout = match timeout.map(|text| text.parse()) {
+            None => DEFAULT_CONNECTION_TIMEOUT,
+            Some(Ok(seconds @ 1..=60)) => Duration::from_secs(seconds),
+            Some(_) => {
+                return invalid("has an invalid connection_timeout; write 1 to 60 whole seconds");
+            }
+        };
         let identity = both_or_neither(cert, key, STORE, "cert and key")?;
         if identity.is_some() && ca.is_none() {
             return invalid("has a client certificate, but no ca to verify the servers with");
         }
         let tls = ca.map(|ca| TlsOptions { ca: Some(ca), identity, ..TlsOptions::default() });
         let endpoints = urls.iter().map(|url| endpoint(url, DEFAULT_PORT)).collect();
-        Ok(Self { endpoints, credentials, path: path(url)?, creator_acl, dialect, tls })
+        Ok(Self {
+            endpoints,
+            credentials,
+            path: path(url)?,
+            creator_acl,
+            dialect,
+            connection_timeout,
+            tls,
+        })
     }
 }
 
@@ -112,9 +131,12 @@ impl fmt::Display for ZooKeeperUrl {
         let path = utf8_percent_encode(&self.path, PATH_ESCAPES);
         write!(f, "zookeeper://{user}{}{path}", self.endpoints.join(","))?;
         let acl = if self.creator_acl { "creator" } else { "open" };
+        let timeout = self.connection_timeout.as_secs().to_string();
+        let has_timeout = self.connection_timeout != DEFAULT_CONNECTION_TIMEOUT;
         let own = [
             ("acl", (self.creator_acl != self.credentials.is_some()).then_some(acl)),
             ("dialect", (self.dialect == ZooKeeperDialect::Kazoo).then_some("kazoo")),
+            ("connection_timeout", has_timeout.then_some(timeout.as_str())),
             ("password_file", self.credentials.as_ref().and_then(Login::password_file)),
         ];
         write_query(f, own.into_iter().chain(self.tls.iter().flat_map(TlsOptions::files)))
@@ -129,7 +151,7 @@ mod tests {
 
     #[test]
     fn every_part_is_parsed() {
-        let query = "?acl=open&dialect=kazoo&ca=a&cert=c&key=k";
+        let query = "?acl=open&dialect=kazoo&connection_timeout=9&ca=a&cert=c&key=k";
         let text = format!("zookeeper://us%40er:p,w@a,b:1,[::1]:2/my%20app/locks/{query}");
         let url = super::ZooKeeperUrl::parse(&text).unwrap();
         let login = url.credentials.as_ref().unwrap();
@@ -155,6 +177,7 @@ mod tests {
             ("zookeeper://a?cert=c&key=k", "no ca"),
             ("zookeeper://a?acl=world", "creator or open"),
             ("zookeeper://a?dialect=java", "curator or kazoo"),
+            ("zookeeper://a?connection_timeout=0", "1 to 60"),
             ("zookeeper://a?timeout=1", "\"timeout\""),
         ] {
             let error = ZooKeeperUrl::parse(text).err().expect(text);

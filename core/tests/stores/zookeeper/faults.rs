@@ -120,3 +120,20 @@ pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &Zoo
     servers.restart_killed();
     assert!(acquire(&holder, "z", TTL).fencing_token().unwrap() > lease.fencing_token().unwrap());
 }
+
+/// The stall lasts until a client with a shorter timeout has given up.
+pub(super) fn request_survives_a_stall_within_the_connection_timeout(servers: &ZooKeeperEnsemble) {
+    let url = servers.url_with(&servers.addresses()[0].to_string());
+    let patient = connect(&format!("{url}?connection_timeout=30"));
+    let impatient = connect(&url);
+    for client in [&patient, &impatient] {
+        eventually("the client has connected", || block_on(client.ping()).is_ok());
+    }
+    let mut request = std::pin::pin!(patient.inspect("a"));
+    let error = servers.while_paused(|| {
+        assert!(request.as_mut().now_or_never().is_none());
+        block_on(impatient.inspect("a")).expect_err("the connection is dropped after 2 s")
+    });
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
+    block_on(request).expect("the first request gets its response");
+}

@@ -46,6 +46,7 @@ const ON_REPLICATED: &[Case] = cases![
     sessions::expired_entry_is_deleted,
     doctor::each_server_is_checked
 ];
+const STALLING: &[Case] = cases![faults::request_survives_a_stall_within_the_connection_timeout];
 const DISRUPTIVE: &[Case] = cases![faults::leases_survive_a_killed_leader_but_not_a_lost_quorum];
 
 pub(crate) fn tests() -> Vec<Test> {
@@ -58,6 +59,7 @@ pub(crate) fn tests() -> Vec<Test> {
         interop::tests(&single),
         on(single, ON_SINGLE),
         on(servers(ZooKeeperSetup::Replicated), ON_REPLICATED),
+        on(servers(ZooKeeperSetup::Single), STALLING),
         on(servers(ZooKeeperSetup::Replicated), DISRUPTIVE),
         #[cfg(feature = "zookeeper-tls")]
         vec![Test::new(Tier::Rest, "zookeeper::tls_verifies_both_sides", move || {
