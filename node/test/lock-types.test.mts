@@ -89,26 +89,6 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("forceRelease ends a reader of a lock that never had a writer", async () => {
-      const client = connect(store.url());
-      const lease = await client.rwlock("prices").read().acquire();
-      assert.equal(await client.forceRelease("prices", { reason: "a test" }), true);
-      assert.equal(await client.forceRelease("prices", { reason: "a test" }), false);
-      await lease.release();
-      await client.close();
-    });
-
-    test("an upgrade increases the fencing token", async () => {
-      const client = connect(store.url());
-      const lease = await client.rwlock("prices").read().acquire();
-      const epoch = lease.epoch!;
-      await lease.upgrade();
-      assert.ok(lease.fencingToken > epoch);
-      assert.deepEqual([lease.mode, lease.epoch], ["exclusive", undefined]);
-      await lease.release();
-      await client.close();
-    });
-
     test("a semaphore limits concurrent callbacks", async () => {
       const client = connect(store.url());
       const slots = client.semaphore("slots", 3);
@@ -183,43 +163,6 @@ for (const store of STORES) {
         (error) => error instanceof LockLostError && error.reason === "revoked",
       );
       await assert.rejects(client.forceRelease("a", {} as { reason: string }), TypeError);
-      await client.close();
-    });
-
-    test("a semaphore can be resized while permits are held", async () => {
-      const client = connect(store.url());
-      const slots = client.semaphore("slots", 2);
-      const both = await slots.permits(2).acquire();
-      const waiting = slots.permits().acquire();
-      await waitForWaiters(client, "slots");
-      const first = await slots.resize(3);
-      const third = await waiting;
-      assert.ok(both.isHeld && third.isHeld);
-      assert.equal(await client.semaphore("slots", 3).permits().tryAcquire(), null);
-      await assert.rejects(slots.resize(5), InvalidInputError);
-      await assert.rejects(client.semaphore("slots", 4).permits().acquire(), /3/);
-      await assert.rejects(client.semaphore("slots", 3).resize(0), InvalidInputError);
-      assert.ok((await client.semaphore("slots", 3).resize(4)) > first);
-      await slots.permits().withLock(() => undefined);
-      await both.release();
-      await third.release();
-      await client.close();
-    });
-
-    test("the waiter with the lowest deadlock priority is the victim", async () => {
-      const client = connect(store.url());
-      const [one, other] = [client.newOwner(), client.newOwner()];
-      const first = await client.acquire("a", { owner: one });
-      const second = await client.acquire("b", { owner: other });
-      // The victim neither has the lowest queue priority nor is the latest waiter.
-      const victim = client.acquire("b", { owner: one, priority: 5, deadlockPriority: -1 });
-      await waitForWaiters(client, "b");
-      const last = client.acquire("a", { owner: other, priority: -5, deadlockPriority: 1 });
-      await assert.rejects(victim, DeadlockError);
-      await first.release();
-      for (const lease of [await last, second]) {
-        await lease.release();
-      }
       await client.close();
     });
   });

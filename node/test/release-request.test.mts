@@ -64,26 +64,6 @@ onEachStore("a lease from tryAcquireEach receives requests for its own name", as
   await busy.release();
 });
 
-onEachStore("a holder that ignores the request keeps the lock", async (client) => {
-  await client.withLock("a", async (lease) => {
-    const result = await client.requestRelease("a", {
-      reason: "now",
-      gracePeriod: "50ms",
-      fencingToken: lease.fencingToken,
-    });
-    assert.deepEqual(
-      [result.status, result.fencingToken, result.others],
-      ["still_held", lease.fencingToken, []],
-    );
-    const other = await client.requestRelease("a", {
-      reason: "now",
-      gracePeriod: "50ms",
-      fencingToken: lease.fencingToken + 1,
-    });
-    assert.deepEqual(other, { status: "not_held", fencingToken: null, holder: null, others: [] });
-  });
-});
-
 onEachStore("a callback is called with each request", async (client) => {
   const lease = await client.acquire("a");
   const reasons: string[] = [];

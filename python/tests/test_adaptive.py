@@ -1,4 +1,4 @@
-"""The Python API of `AdaptiveTtl`. The estimates themselves are tested in core/engine/src/recipes."""
+"""The Python API of `AdaptiveTtl`. The estimates themselves are tested in the engine."""
 
 from __future__ import annotations
 

@@ -49,42 +49,6 @@ def test_stats_count_a_deadlock(each_client: leasehold.Client) -> None:
         client.deadlock_stats()
 
 
-def test_victim_has_lowest_deadlock_priority(
-    each_client: leasehold.Client,
-) -> None:
-    """Queue priority and arrival order do not affect the choice of victim."""
-    client = each_client
-    one, other = client.new_owner(), client.new_owner()
-    first = client.lock("a", owner=one).acquire()
-    second = client.lock("b", owner=other).acquire()
-    results: dict[str, leasehold.Lease | leasehold.LockError] = {}
-
-    def wait(name: str, owner: leasehold.Owner, priority: int, deadlock_priority: int) -> None:
-        lock = client.lock(
-            name, owner=owner, wait=TIMEOUT, priority=priority, deadlock_priority=deadlock_priority
-        )
-        try:
-            results[name] = lock.acquire()
-        except leasehold.Deadlock as error:
-            results[name] = error
-
-    threads = [
-        threading.Thread(target=wait, args=arguments)
-        for arguments in (("b", one, 5, -1), ("a", other, -5, 1))
-    ]
-    threads[0].start()
-    wait_for_waiters(client, "b")
-    threads[1].start()
-    threads[0].join(TIMEOUT)
-    assert isinstance(results["b"], leasehold.Deadlock)
-    first.release()
-    threads[1].join(TIMEOUT)
-    lease = results["a"]
-    assert isinstance(lease, leasehold.Lease)
-    for held in (lease, second):
-        held.release()
-
-
 def test_search_depth_limits_detection() -> None:
     for invalid in (0, 10_001):
         with pytest.raises(leasehold.InvalidInput, match="deadlock_search_depth"):

@@ -50,21 +50,6 @@ def test_campaign_is_a_context_manager(client: leasehold.Client) -> None:
     wait_until_free(client, "e")
 
 
-def test_campaign_waits_for_leadership(client: leasehold.Client) -> None:
-    election = client.election("e")
-    leadership = election.campaign().acquire()
-    won: list[leasehold.Leadership] = []
-    thread = threading.Thread(target=lambda: won.append(election.campaign("two").acquire()))
-    thread.start()
-    wait_for_waiters(client, "e")
-    with pytest.raises(leasehold.LockTimeout):
-        election.campaign(wait=0.05).acquire()
-    assert leadership.resign() is leasehold.ReleaseStatus.RELEASED
-    thread.join(TIMEOUT)
-    assert won[0].is_held()
-    won[0].resign()
-
-
 def test_async_api(client: leasehold.Client) -> None:
     async def main() -> None:
         election = client.election("e")

@@ -58,7 +58,7 @@ def test_sigint_interrupts_wait(url: str, wait: str) -> None:
 def test_sigint_at_random_points_leaks_no_lease(url: str) -> None:
     """Sends real signals while the child acquires and releases in a loop."""
     program = """
-        import contextlib, random, signal, sys, leasehold
+        import contextlib, signal, sys, leasehold
         client = leasehold.connect(sys.argv[1])
         lock = client.lock("a", ttl=600, wait=30)
         # Python ignores an interrupt that arrives at the first instruction of a finalizer.

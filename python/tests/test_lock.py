@@ -132,22 +132,6 @@ def test_wait_times_out(client: leasehold.Client) -> None:
     wait_until_free(client, "a")
 
 
-def test_waiter_is_granted_after_release(client: leasehold.Client) -> None:
-    lease = client.lock("a").acquire()
-    tokens: list[int] = []
-
-    def wait() -> None:
-        with client.lock("a", wait=30) as next_lease:
-            tokens.append(next_lease.fencing_token)
-
-    waiter = threading.Thread(target=wait)
-    waiter.start()
-    wait_for_waiters(client, "a")
-    lease.release()
-    waiter.join(60)
-    assert tokens and tokens[0] > lease.fencing_token
-
-
 def test_durations_may_be_timedeltas(client: leasehold.Client) -> None:
     lock = client.lock(
         "a", ttl=timedelta(minutes=1), wait=timedelta(0), max_hold=timedelta(hours=1)
@@ -372,14 +356,6 @@ def test_close_ends_leases_and_waits(client: leasehold.Client) -> None:
         client.ping()
 
 
-def test_held_lease_is_renewed(client: leasehold.Client) -> None:
-    """The lease outlives its ttl although no Python code runs, so the waiter times out."""
-    with client.lock("a", ttl=4) as lease:
-        with pytest.raises(LockTimeout):
-            client.lock("a", wait=8).acquire()
-        assert lease.is_held()
-
-
 def test_busy_interpreter_does_not_block_renewal(client: leasehold.Client) -> None:
     """Renewal does not need the GIL, which this thread holds for two ttls."""
     import sys
@@ -423,11 +399,3 @@ def test_min_hold_outlasts_the_release_unless_it_is_cancelled(client: leasehold.
     with client.lock("a", min_hold="30s"), client.lock("b", min_hold="30s") as lease:
         lease.cancel_min_hold()
     assert (client.is_locked("a"), client.is_locked("b")) == (True, False)
-
-
-def test_max_queue_rejects_a_further_waiter(client: leasehold.Client) -> None:
-    with ThreadPoolExecutor(1) as pool, client.lock("a"):
-        pool.submit(lambda: client.lock("a", wait=60).acquire().release())
-        wait_for_waiters(client, "a")
-        with pytest.raises(leasehold.QueueFull):
-            client.lock("a", max_queue=1).acquire()

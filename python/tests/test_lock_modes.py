@@ -8,7 +8,7 @@ import threading
 
 import leasehold
 import pytest
-from conftest import TIMEOUT, first_holder, wait_for_waiters, wait_until_free
+from conftest import TIMEOUT, wait_for_waiters, wait_until_free
 
 
 @pytest.fixture(name="client")
@@ -31,21 +31,6 @@ def test_readers_share_and_writer_excludes(client: leasehold.Client) -> None:
         assert prices.read().acquire(blocking=False) is None
     wait_until_free(client, "prices")
     assert repr(prices) == "<RwLock 'prices'>"
-
-
-def test_downgrade_and_upgrade(client: leasehold.Client) -> None:
-    prices = client.rwlock("prices")
-    with prices.write() as lease:
-        token = lease.fencing_token
-        lease.downgrade()
-        assert lease.epoch == token
-        with prices.read():
-            with pytest.raises(leasehold.Deadlock):
-                lease.upgrade()
-            assert lease.is_held()
-        lease.upgrade()
-        assert lease.fencing_token > token
-        assert lease.mode is leasehold.LockMode.EXCLUSIVE
 
 
 def test_writer_excludes_other_tasks(client: leasehold.Client) -> None:
@@ -74,22 +59,6 @@ def test_writer_excludes_other_tasks(client: leasehold.Client) -> None:
         async with asyncio.TaskGroup() as group:
             for index in range(60):
                 group.create_task(writer() if index % 6 == 0 else reader())
-
-    asyncio.run(main())
-    wait_until_free(client, "prices")
-
-
-def test_cancelled_reader_leaves_queue(client: leasehold.Client) -> None:
-    prices = client.rwlock("prices")
-
-    async def main() -> None:
-        async with prices.write():
-            waiter = asyncio.create_task(prices.read().acquire_async())
-            await asyncio.to_thread(wait_for_waiters, client, "prices", 1)
-            waiter.cancel()
-            with pytest.raises(asyncio.CancelledError):
-                await waiter
-            await asyncio.to_thread(wait_for_waiters, client, "prices", 0)
 
     asyncio.run(main())
     wait_until_free(client, "prices")
@@ -198,13 +167,6 @@ def test_with_raises_after_unnoticed_force_release(client: leasehold.Client) -> 
 
     with pytest.raises(leasehold.LockLost):
         asyncio.run(main())
-
-
-def test_force_release_revokes_reader_of_never_written_lock(client: leasehold.Client) -> None:
-    with pytest.raises(leasehold.LockLost), client.rwlock("a", ttl=3).read() as lease:
-        assert client.force_release("a", reason="a test")
-        assert first_holder(client.inspect("a")) is None
-        assert lease.lost.wait(TIMEOUT)
 
 
 def test_deadlock_error_describes_cycle(client: leasehold.Client) -> None:

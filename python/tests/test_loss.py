@@ -18,6 +18,7 @@ import pytest
 from conftest import TIMEOUT, Child, Runner
 from leasehold import LockLost, LostReason, ReleaseStatus, lost_event
 from leasehold._native import CompletionQueue
+from leasehold.testing import TestStore
 
 
 def test_lost_wait_times_out_with_frozen_python_clock(
@@ -205,16 +206,12 @@ def test_lost_wait_can_be_retried_after_setup_failure(
     assert len(calls) == 2, "the second wait must create a new queue"
 
 
-def test_touch_restarts_max_hold(client: leasehold.Client) -> None:
-    with client.lock("a", ttl=60, max_hold=30) as lease:
-        lease.extend(100)
-        before = lease.remaining
-        assert before <= 30
-        while lease.remaining >= before:
-            pass
-        now = lease.remaining
+def test_touch_restarts_max_hold() -> None:
+    with TestStore() as store, store.client().lock("a", ttl=600, max_hold=300) as lease:
+        store.advance(200)
+        assert lease.remaining <= 100
         lease.touch()
-        assert lease.remaining > now
+        assert lease.remaining > 200
 
 
 def test_releasing_lost_lease_does_not_affect_next_holder(client: leasehold.Client) -> None:

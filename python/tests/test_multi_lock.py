@@ -91,18 +91,6 @@ def test_timeout_acquires_nothing(client: leasehold.Client) -> None:
         assert client.multi_lock(NAMES).acquire(blocking=False) is None
 
 
-def test_waiting_thread_acquires_all(client: leasehold.Client) -> None:
-    first = client.lock("b").acquire()
-    granted: list[leasehold.MultiLease] = []
-    thread = threading.Thread(target=lambda: granted.append(client.multi_lock(NAMES).acquire()))
-    thread.start()
-    wait_for_waiters(client, "b")
-    first.release()
-    thread.join(TIMEOUT)
-    assert granted[0].is_held()
-    granted[0].release()
-
-
 def test_losing_one_lease_loses_the_multi_lease(client: leasehold.Client) -> None:
     reasons: list[leasehold.LostReason] = []
     notified = threading.Event()

@@ -8,15 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
-import os
-import socket
-import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import leasehold
 import pytest

@@ -17,7 +17,6 @@ import pytest
 from conftest import (
     REDIS_URL,
     SOAK,
-    TARGET,
     TIMEOUT,
     Redis,
     first_holder,
@@ -37,8 +36,8 @@ STORES = {
     "sqlite": {"proxy"},
     "redis": {"proxy"} if REDIS_URL else set(),
 }
-#: Redis runs all scenarios. The package has no logic of its own for a store, so the other stores run
-#: only this group, except in a soak run and in the tests of a release.
+#: Redis runs all scenarios. The package has no logic of its own for a store, so the other stores
+#: run only this group, except in a soak run and in the tests of a release.
 SAMPLED_GROUP = "exclusion"
 SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
     (path.stem, scenario["name"], store, scenario["steps"])

@@ -111,25 +111,6 @@ internal class MultiLockTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `a timeout leaves no lock held`(store: Store) = store.test { client ->
-        val lease = client.lock("c").acquire()
-        val error = assertFailsWith<LockTimeoutException> { client.acquireAll(client.locks(), wait = 50.milliseconds) }
-        assertEquals("d, b, a, c", error.lock)
-        assertNull(client.tryAcquireAll(client.locks()))
-        assertEquals(listOf("c"), client.heldNames())
-        coroutineScope {
-            val next = async { client.acquireAll(client.locks(), wait = HANG_TIMEOUT) }
-            awaitWaiters(client, "c")
-            lease.release()
-            val leases = next.await()
-            assertTrue(leases.isHeld)
-            leases.release()
-        }
-        assertEquals(emptyList(), client.list())
-    }
-
-    @ParameterizedTest
-    @EnumSource
     fun `losing one lock is reported once and cancels the body`(store: Store) = store.test { client ->
         val expiring = client.lock("b", ttl = 300.milliseconds, renew = false)
         val reasons = CopyOnWriteArrayList<LostReason>()

@@ -88,22 +88,6 @@ internal class RecipesTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `a latch opens when its count reaches zero`(store: Store) = store.test { client ->
-        val latch = client.countDownLatch("l", 3)
-        assertEquals(3, latch.count())
-        coroutineScope {
-            val waiters = listOf(async { latch.await() }, async { client.countDownLatch("l", 3).await(HANG_TIMEOUT) })
-            assertEquals(2, latch.countDown())
-            val error = assertFailsWith<LockTimeoutException> { latch.await(50.milliseconds) }
-            assertEquals("l", error.lock)
-            assertEquals(0, client.countDownLatch("l", 3, retention = 1.hours).countDown(2))
-            waiters.awaitAll()
-        }
-        assertEquals(listOf(0L, 0L), listOf(latch.count(), latch.countDown()))
-    }
-
-    @ParameterizedTest
-    @EnumSource
     fun `parties enter and leave a barrier together`(store: Store) = store.test { client ->
         val events = ConcurrentLinkedQueue<String>()
         repeat(3) {

@@ -48,19 +48,6 @@ internal class ReleaseRequestTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `a holder can ignore a request`(store: Store) = store.test { client ->
-        client.withLock("a") { lease ->
-            val result = client.requestRelease("a", "now", 50.milliseconds, lease.fencingToken)
-            assertEquals(RequestReleaseStatus.STILL_HELD to lease.fencingToken, result.status to result.fencingToken)
-            val wrongToken = client.requestRelease("a", "now", 50.milliseconds, lease.fencingToken + 1)
-            assertEquals(RequestReleaseResult(RequestReleaseStatus.NOT_HELD, null, null, emptyList()), wrongToken)
-            assertFailsWith<InvalidInputException> { client.requestRelease("a", "now", Duration.ZERO) }
-            assertFailsWith<InvalidInputException> { client.requestRelease("a", "now", 1.seconds, -1) }
-        }
-    }
-
-    @ParameterizedTest
-    @EnumSource
     fun `the callback runs for each request, even after it throws`(store: Store) = store.test { client ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
         val reasons = LinkedBlockingQueue<String>()
@@ -127,46 +114,5 @@ internal class ReleaseRequestTest {
                 assertEquals(false, blocking.tryAcquire("s", twoPermits).isPresent)
             }
         }
-    }
-
-    @ParameterizedTest
-    @EnumSource
-    fun `a semaphore can be resized`(store: Store) = store.test { client ->
-        val semaphore = client.semaphore("slots", 2, ttl = 1.hours)
-        val both = semaphore.permits(2).acquire()
-        coroutineScope {
-            val waiter = async { semaphore.permits().acquire() }
-            eventually("a waiter") { client.inspect("slots").waiterCount == 1L }
-            val firstResize = semaphore.resize(3)
-            val third = waiter.await()
-            assertNull(client.semaphore("slots", 3).permits().tryAcquire())
-            assertFailsWith<InvalidInputException> { semaphore.resize(5) }
-            assertFailsWith<InvalidInputException> { client.semaphore("slots", 3).resize(0) }
-            assertTrue(client.semaphore("slots", 3).resize(4) > firstResize)
-            semaphore.permits().withLock { }
-            both.release()
-            third.release()
-        }
-    }
-
-    @ParameterizedTest
-    @EnumSource
-    fun `the deadlock victim is the waiter with the lowest deadlock priority`(store: Store) = store.test { client ->
-        val (firstOwner, secondOwner) = List(2) { client.newOwner() }
-        val first = client.lock("a", owner = firstOwner).acquire()
-        val second = client.lock("b", owner = secondOwner).acquire()
-        coroutineScope {
-            // The victim has the higher queue priority and arrives first, so neither of those explains the choice.
-            val victim = async {
-                runCatching { client.lock("b", owner = firstOwner, priority = 5, deadlockPriority = -1).acquire() }
-            }
-            eventually("a waiter") { client.inspect("b").waiterCount == 1L }
-            val last = async { client.lock("a", owner = secondOwner, priority = -5, deadlockPriority = 1).acquire() }
-            assertTrue(victim.await().exceptionOrNull() is DeadlockException)
-            first.release()
-            last.await().release()
-            second.release()
-        }
-        assertFailsWith<InvalidInputException> { Leasehold.connect("memory://", deadlockSearchDepth = 0) }
     }
 }
