@@ -12,10 +12,10 @@ demo: build-demo ## Run the demo: several languages contend for one lock; one ho
 
 test: preflight ## Test the core, the recipes, the CLI, Python and Node, on memory, SQLite and Redis
 	@$(call summarize,basic-suites)
-	@echo "\`make test-rest\` tests the other stores, languages and integrations."
+	@echo "\`make test-all\` also tests the other stores, languages and integrations."
 
-test-all: preflight ## Also test the other stores, languages and integrations (downloads over 1 GB)
-	@$(call summarize,basic-suites rest-suites)
+test-all: preflight-check ## Also test the other stores, languages, integrations and platforms (downloads over 1 GB)
+	@$(call summarize,basic-suites rest-suites extra-suites)
 
 test-store: test-behaviour-at-url ## Run the tests that every store must pass on your own server (URL=redis://host)
 

@@ -33,6 +33,7 @@ jobs:
         with: { go-version: stable, cache: false }
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
+      - run: REQUIRE="features windows apple wasm site" make test-extra
       - run: make check-mobile
 
   # The test kit needs Unix, so this tests the Python package and the command on the embedded store.

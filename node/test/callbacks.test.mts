@@ -5,13 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import {
-  DeadlockError,
-  LoadFailedError,
-  Manager,
-  PermanentFailure,
-  connect,
-} from "leasehold";
+import { DeadlockError, LoadFailedError, Manager, PermanentFailure, connect } from "leasehold";
 import type { Codec, Job, Tick } from "leasehold";
 
 import { TEST_TIMEOUT, eventually, waitForAbort } from "./helpers.mjs";

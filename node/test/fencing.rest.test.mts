@@ -103,10 +103,7 @@ for (const [name, vendor, open, placeholders] of [
       const changed = [];
       for (const value of [7, 7, 6, 8]) {
         const sql = `UPDATE account SET balance = 70, ${column.setSql} WHERE ${column.whereSql}`;
-        const response = await connection.query(
-          sql,
-          vendor === "mysql" ? [value, value] : [value],
-        );
+        const response = await connection.query(sql, vendor === "mysql" ? [value, value] : [value]);
         changed.push(
           Array.isArray(response) ? response[0].affectedRows : Object(response).rowCount,
         );

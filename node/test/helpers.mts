@@ -217,10 +217,15 @@ export async function collectGarbage(): Promise<void> {
   }
 }
 
-/** Returns a generator of numbers in [0, 1), and prints its seed. Set SEED to replay a run. */
+/**
+ * Returns a generator of numbers in [0, 1), and prints its seed. That is LEASEHOLD_SEED, or else 1,
+ * or a new one in a soak run.
+ */
 export function seededRandom(): () => number {
-  let state = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
-  console.log(`SEED=${state}`);
+  let state = Number(
+    process.env["LEASEHOLD_SEED"] ?? scaled(1, Math.floor(Math.random() * 2 ** 31)),
+  );
+  console.log(`LEASEHOLD_SEED=${state}`);
   // mulberry32, by Tommy Ettinger (public domain).
   return () => {
     state = (state + 0x6d2b79f5) | 0;

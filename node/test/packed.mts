@@ -22,6 +22,8 @@ export async function installPackedPackage(project: string): Promise<void> {
   }
 
   const options = { cwd: project, timeout: TEST_TIMEOUT };
+  // That script would build the package again.
+  await exec("npm", ["pkg", "delete", "scripts.prepare"], { ...options, cwd: source });
   await exec("npm", ["pack", "--silent", "--pack-destination", project, source], options);
   const packed = readdirSync(project).find((name) => name.endsWith(".tgz")) ?? "";
   writeFileSync(join(project, "package.json"), '{ "private": true }');

@@ -490,10 +490,7 @@ async function resultCode(action: () => unknown): Promise<string> {
  * Defines the tests of one store, whose clients `open` creates. Each scenario that passes is recorded
  * under `language`, for the table in FEATURES.md.
  */
-export function defineScenarios(
-  store: Store,
-  open: (url: string) => Client,
-): void {
+export function defineScenarios(store: Store, open: (url: string) => Client): void {
   describe(store.name, { skip: store.skip }, () => {
     for (const file of filesFor(store)) {
       const { scenarios } = JSON.parse(readFileSync(join(SCENARIO_DIR, file), "utf8")) as {

@@ -53,7 +53,7 @@ compile-demo:
 .PHONY: build-languages compile-languages
 build-languages: compile-languages place-python place-node place-kotlin place-wasm place-swift ## Build every package whose tools are available
 compile-languages: preflight $(VENV)/ready
-	cargo build $(WORKSPACE) --lib --examples --bin leasehold-bindgen --bin leasehold-wasm-bindgen
+	cargo build $(WORKSPACE) --lib --examples $(addprefix --bin ,leasehold-bindgen leasehold-wasm-bindgen rust-peer)
 
 .PHONY: stubs
 stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi
@@ -85,7 +85,7 @@ build-kotlin: preflight $(VENV)/ready ## Build the Kotlin package
 build-wasm: preflight bindings/wasm/node_modules/ready ## Build the WebAssembly package
 	@$(TOOLCHAIN) wasm
 	$(CARGO_BUILD) -p leasehold-wasm-bindgen
-	@$(SUBMAKE) place-wasm
+	@$(SUBMAKE) place-wasm WASM_PROFILE=wasm
 
 build-swift: preflight $(VENV)/ready ## Build the Swift package
 	@$(TOOLCHAIN) swift
@@ -114,11 +114,13 @@ place-kotlin:
 	fi
 
 WASM_TARGET := wasm32-unknown-unknown
+# Optimizing the module takes minutes, so the tests use one that is not, except in `make test-extra`.
+WASM_PROFILE ?= dev
 place-wasm: bindings/wasm/node_modules/ready
 	@if $(TOOLCHAIN) wasm; then \
-	  cargo build --target $(WASM_TARGET) --profile wasm -p leasehold-wasm; \
+	  cargo build --target $(WASM_TARGET) --profile $(WASM_PROFILE) -p leasehold-wasm; \
 	  node bindings/wasm/scripts/build.mjs $(NATIVE)/leasehold-wasm-bindgen \
-	    $(CARGO_TARGET_DIR)/$(WASM_TARGET)/wasm/leasehold_wasm.wasm; \
+	    $(CARGO_TARGET_DIR)/$(WASM_TARGET)/$(WASM_PROFILE:dev=debug)/leasehold_wasm.wasm; \
 	fi
 
 place-swift:

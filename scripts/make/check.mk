@@ -1,9 +1,11 @@
 ##@ Steps of `make check`
 
 # The first list keeps cargo busy, and the second downloads and runs the other tools.
-CARGO_CHECKS := check-format check-lints check-docs check-features check-wasm32 check-windows check-apple
-OTHER_CHECKS := check-scripts check-workflows check-tooling check-licenses check-python check-frameworks-python check-node
-.PHONY: checks preflight-check $(CARGO_CHECKS) $(OTHER_CHECKS) check-stubs
+CARGO_CHECKS := check-format check-lints check-docs check-wasm32
+OTHER_CHECKS := check-mutants check-scripts check-workflows check-tooling check-licenses check-python check-frameworks-python check-node
+# Each of these checks most dependencies again, so `make test-extra` runs them instead of `make check`.
+EXTRA_CHECKS := check-features check-windows check-apple
+.PHONY: checks preflight-check $(CARGO_CHECKS) $(OTHER_CHECKS) $(EXTRA_CHECKS) check-stubs
 checks: $(VENV)/ready
 	@code=0; $(call together,$(CARGO_CHECKS),$(OTHER_CHECKS)) || code=$$?; $(SUBMAKE) check-stubs; exit $$code
 
@@ -32,10 +34,10 @@ public-api: docs-rust ## Update core/public-api.txt
 clippy_each = for feature in $2; do \
   cargo clippy -p $1 --no-default-features --features "$$feature" -- -D warnings; done
 
-# Each selection checks most dependencies again, so `make soak-features` has the full list.
-check-features: preflight-check $(VENV)/ready ## Run Clippy with no store, with Redis alone, and with the demo's features
-	@$(SUITE) run features -- bash -exc '$(call clippy_each,leasehold,native redis); \
-	  cargo clippy $(DEMO_PACKAGES) $(DEMO_TARGETS) -- -D warnings'
+STORE_FEATURES := sqlite redis postgres mysql etcd zookeeper
+check-features: preflight-check $(VENV)/ready ## Run Clippy on the README's example with each store alone, and on the basic build
+	@$(SUITE) run features -- bash -exc '$(call clippy_each,leasehold-one-store,$(addprefix leasehold/,$(STORE_FEATURES))); \
+	  cargo clippy $(BASIC_WORKSPACE) $(CLIPPY_TARGETS) -- -D warnings'
 
 check-wasm32: preflight-check ## Run Clippy for WebAssembly
 	@$(SUITE) run wasm32 --needs '$(TOOLCHAIN) rust $(WASM_TARGET)' -- \
@@ -54,7 +56,7 @@ check-windows: preflight-check ## Type-check for Windows
 check-apple: preflight-check ## Type-check for macOS
 	@$(call check_target,apple,aarch64-apple-darwin,cli python node uniffi)
 
-# Each platform takes minutes to check, so `make test-platforms` runs this instead of `make check`.
+# `make test-platforms` runs this.
 .PHONY: check-mobile
 check-mobile: preflight-check ## Type-check for Android and iOS (not part of `make check`)
 	@$(call check_target,android,aarch64-linux-android,uniffi)
@@ -74,10 +76,10 @@ check-python: $(VENV)/for-check ## Check the types, lints and formatting of the 
 	  cd python; mypy --strict .; mypy --strict --platform win32 --no-warn-unreachable python; \
 	  ruff check .; ruff format --check .'
 
-# `make test` reuses this build.
+# `make test TEST_BUILD=full` reuses this build.
 check-stubs: preflight $(VENV)/for-check ## Compare the Python package with its type annotations
 	@$(WITH_VENV) $(SUITE) run python-stubs -- bash -exc ' \
-	  cargo build $(WORKSPACE) --exclude leasehold-uniffi --lib --examples; \
+	  cargo build $(WORKSPACE) --lib --examples; \
 	  python/scripts/place $(PROGRAMS) $(VENV); \
 	  cd python; stubtest leasehold'
 
@@ -97,6 +99,9 @@ check-node: node/node_modules/ready ## Check the types and formatting of the Typ
 check-licenses: ## Check the licences and sources of the Rust dependencies against deny.toml
 	@$(SUITE) run licenses --needs '$(FETCH_TOOL) cargo-deny' -- \
 	  $(TOOLS)/cargo-deny/bin/cargo-deny --locked check licenses bans sources
+
+check-mutants: ## Check that the planted bugs in testkit/mutants still apply to the code
+	@$(SUITE) run mutant-patches -- scripts/mutants --check
 
 check-tooling: $(VENV)/for-test ## Check that all files have one version, and test the build and release scripts
 	@$(SUITE) run tooling -- $(PYTEST) --quiet scripts/tests

@@ -3,9 +3,9 @@
 .PHONY: soak-features soak-rust soak-model soak-bindings soak-clusters soak-fuzz simulate mutants mutants-lock
 soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
 
-soak-features: preflight-check $(VENV)/ready ## Run Clippy with each Cargo feature alone
-	$(call clippy_each,leasehold,sqlite etcd zookeeper postgres mysql manager opentelemetry)
-	$(call clippy_each,leasehold-cli,serve top)
+soak-features: preflight-check $(VENV)/ready ## Run Clippy with each Cargo feature alone that is not a store
+	$(call clippy_each,leasehold,native redis-transport recipes manager prometheus opentelemetry)
+	$(call clippy_each,leasehold-cli,serve top sql zookeeper)
 
 soak-rust: rest-set-up ## Run the Rust tests, except the model tests, with full matrices and iteration counts
 	cargo build --release $(WORKSPACE) --bins --examples
@@ -26,7 +26,7 @@ soak-fuzz: preflight ## Fuzz each parser for FUZZ_SECONDS, by default 120 (ARGS=
 	@$(SUITE) run fuzz -- scripts/fuzz $(ARGS)
 
 simulate: preflight ## Simulate 112,500 Redis fault schedules, to get 100,000 that count (ARGS="--schedules 1000")
-	cargo run --release -p leasehold-testkit --bin simulate -- --schedules 112500 --jobs 2 $(ARGS)
+	cargo run --release -p leasehold-testkit --bin simulate -- --schedules 112500 --seed $$(date +%s) --jobs 2 $(ARGS)
 
 mutants: server-redis servers ## Inject known bugs of other lock libraries, one at a time, and check that tests detect each
 	@$(SUITE) run mutants -- scripts/mutants $(ARGS)

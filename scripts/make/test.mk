@@ -1,27 +1,33 @@
 # The tests have two tiers. `basic` needs only memory, SQLite, one Redis server, Python and Node, and
-# `rest` is everything else. Each suite is one row of the summary. A suite whose tools are missing is
+# `rest` is everything else that CI runs. Each suite is one row of the summary. A suite whose tools are missing is
 # reported as left out, or fails if REQUIRE lists it.
 
 ##@ Tests
 
-.PHONY: test-rest
-test-rest: preflight ## Run what `make test-all` adds to `make test`
+.PHONY: test-rest test-extra
+test-rest: preflight ## Test the other stores, languages and integrations, which `make test` leaves out
 	@$(call summarize,rest-suites)
+
+test-extra: preflight-check ## Run what CI leaves out: lints for other platforms and features, the site, optimized WebAssembly
+	@$(call summarize,extra-suites)
 
 # Where the fault tests record the histories for the linearizability check.
 HISTORIES := $(CARGO_TARGET_DIR)/histories
 
-.PHONY: basic-suites rest-suites
+.PHONY: basic-suites rest-suites extra-suites
 basic-suites: basic-set-up
 	@rm -rf $(HISTORIES)
-	@TIER=basic $(call together,test-rust test-simulate test-demo,test-python test-node,basic-set-up)
+	@TIER=basic $(call together,test-rust,test-python test-node,basic-set-up)
 
 BINDINGS := test-python test-node test-kotlin test-wasm test-swift
 INTEGRATIONS := test-ops test-dashboard $(addprefix test-frameworks-,python node jvm)
 rest-suites: rest-set-up
-	@TIER=rest $(call together,test-rust-shared test-demo $(INTEGRATIONS),$(BINDINGS) test-samples test-docs,$(REST_SET_UP)) || code=$$?; \
+	@TIER=rest $(call together,test-rust-shared test-simulate test-demo $(INTEGRATIONS),$(BINDINGS) test-samples,$(REST_SET_UP)) || code=$$?; \
 	  TIER=rest $(SUBMAKE) --keep-going $(addprefix -o ,$(REST_SET_UP)) test-rust-faults test-porcupine; \
 	  exit $${code:-0}
+
+extra-suites:
+	@$(SUBMAKE) --keep-going $(EXTRA_CHECKS) test-wasm test-docs WASM_PROFILE=wasm
 
 # Set-up: the compiler runs while the downloads do. Large downloads belong here, because unpacking
 # them during the tests would keep the disk busy and cause timeouts.
@@ -29,13 +35,23 @@ rest-suites: rest-set-up
 LANGUAGES_SET_UP := compile-languages place-wasm place-kotlin place-swift
 REST_SET_UP := basic-set-up rest-set-up servers peers chromium $(LANGUAGES_SET_UP)
 
-.PHONY: basic-set-up rest-set-up
+BASIC_DOWNLOADS := server-redis $(VENV)/for-test node/node_modules/ready
+REST_DOWNLOADS := fetch-swift servers peers chromium
+
+.PHONY: basic-set-up rest-set-up set-up
 basic-set-up: preflight $(VENV)/ready
-	@$(call together,build-rust,server-redis $(VENV)/for-test node/node_modules/ready)
+	@$(call together,build-rust,$(BASIC_DOWNLOADS))
 	@$(SUBMAKE) place-python place-node
 
 rest-set-up: basic-set-up
-	@$(call together,languages-suite,fetch-swift servers peers chromium)
+	@$(call together,languages-suite,$(REST_DOWNLOADS))
+
+# The downloads start at once, instead of after the first tier.
+set-up: preflight $(VENV)/ready ## Build and download what both tiers need
+	@$(call summarize,builds-and-downloads)
+.PHONY: builds-and-downloads
+builds-and-downloads:
+	@$(call together,build-rust compile-languages,$(BASIC_DOWNLOADS) $(REST_DOWNLOADS))
 
 .PHONY: languages-suite fetch-swift
 languages-suite:
@@ -51,7 +67,7 @@ server-%:
 	@$(SUITE) run $* --absent 2 -- $(FETCH_SERVER) $*
 
 peers: ## Download and build the third-party lock libraries for the interoperability tests
-	@$(SUITE) run peers --absent 2 -- scripts/peers $(LEASEHOLD_PEERS) python node go rust jvm
+	@$(SUITE) run peers --absent 2 -- scripts/peers $(LEASEHOLD_PEERS) python node go jvm
 
 # Most tests wait more than they compute, so they use more workers than there are cores.
 export RUST_TEST_THREADS ?= 4

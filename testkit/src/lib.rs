@@ -34,7 +34,7 @@ pub use manual_clock::ManualClock;
 pub use manual_poller::ManualPoller;
 pub use process::Process;
 pub use property::property;
-pub use random::SeededRandom;
+pub use random::{SeededRandom, seed};
 pub use scale::{scaled, soak};
 pub use tempdir::{tempdir, tempdir_in_memory};
 pub use virtual_time::VirtualRuntime;

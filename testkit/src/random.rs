@@ -3,6 +3,22 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+/// Returns and prints the seed of a random test: `LEASEHOLD_SEED` if it is set, a new one in a soak run,
+/// and otherwise 1, so that two runs of the same code give the same verdict.
+///
+/// # Panics
+/// If `LEASEHOLD_SEED` is not a number.
+#[must_use]
+pub fn seed() -> u64 {
+    let seed = match std::env::var("LEASEHOLD_SEED") {
+        Ok(text) => text.parse().expect("LEASEHOLD_SEED is a number"),
+        Err(_) if crate::soak() => crate::oracle::boot_nanos(),
+        Err(_) => 1,
+    };
+    println!("LEASEHOLD_SEED={seed}");
+    seed
+}
+
 /// A seeded generator that can be shared between threads.
 #[derive(Debug)]
 pub struct SeededRandom(Mutex<fastrand::Rng>);

@@ -9,8 +9,6 @@
 mod host;
 mod transport;
 
-use std::sync::Arc;
-
 use js_sys::{Function, Object, Reflect, Uint8Array};
 use leasehold_ffi as ffi;
 use send_wrapper::SendWrapper;

@@ -91,10 +91,8 @@ impl Transport for JsTransport {
 
     /// The subscription has its own connection, so it may be down while this client is waiting.
     fn subscribe(&self, channel: &str, subscriber: Arc<dyn Subscriber>) -> PubSub {
-        match self.connection.subscribe(channel, Listener(subscriber)) {
-            true => PubSub::Uncounted,
-            false => PubSub::Unsupported,
-        }
+        let is_supported = self.connection.subscribe(channel, Listener(subscriber));
+        if is_supported { PubSub::Uncounted } else { PubSub::Unsupported }
     }
 
     fn last_response_at(&self) -> BootTime {

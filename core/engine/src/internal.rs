@@ -5,6 +5,8 @@
 pub use crate::acquire::Precondition;
 pub use crate::client::close_together;
 pub use crate::lease::Scope;
+pub use crate::observability::audit::{Audit, AuditTarget};
+pub use crate::observability::monitor::{LazyMonitor, Monitor};
 pub use crate::options::duration_from_secs;
 pub use crate::runtime::spawn;
 #[cfg(feature = "native")]
@@ -14,7 +16,6 @@ pub use crate::watchdog::stop_renewing;
 #[cfg(feature = "manager")]
 pub use crate::{
     lease::{LockUsage, UsageRegistry},
-    observability::{AuditTarget, LazyMonitor},
     options::parse_duration,
 };
 

@@ -5,10 +5,11 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::common::{AcquireFuture, Fixture, millis, seconds, seed};
+use crate::common::{AcquireFuture, Fixture, millis, seconds};
 use leasehold::observability::DeadlockStats;
 use leasehold::{Client, ClientOptions, ErrorKind, Lease, Lock, Owner, Result};
 use leasehold_testkit::SeededRandom;
+use leasehold_testkit::seed;
 
 fn owner(number: u128) -> Owner {
     Owner::from_id(number)

@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use crate::common::{is_free, millis, seed, wait_for_state};
+use crate::common::{is_free, millis, wait_for_state};
 use leasehold::{Client, Lease, Lock, LockInfo, LockMode, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Target;
 use leasehold_testkit::permit_checker::{PermitUsage, permit_usage};
+use leasehold_testkit::seed;
 use leasehold_testkit::{Process, SeededRandom, binary, scaled, tempdir};
 
 use crate::Case;
@@ -44,6 +45,7 @@ fn two_clients(url: &str) -> [Client; 2] {
 fn writer_excludes_readers_and_writers(target: &Target<'_>) {
     let url = target.url();
     let clients = two_clients(url);
+    let rounds = scaled(30, 100) as u64;
     // Each reader adds 1 to `inside`, and a writer subtracts 1,000.
     let (inside, last) = (AtomicI64::new(0), AtomicU64::new(0));
     let (max_readers, reads, writes) = (AtomicI64::new(0), AtomicU64::new(0), AtomicU64::new(0));
@@ -53,7 +55,7 @@ fn writer_excludes_readers_and_writers(target: &Target<'_>) {
             let (inside, last, max_readers) = (&inside, &last, &max_readers);
             let (reads, writes) = (&reads, &writes);
             scope.spawn(move || {
-                for _ in 0..100 {
+                for _ in 0..rounds {
                     let lock = client.rwlock("threads");
                     if writer {
                         let lease = lock.write().acquire_blocking().expect("acquire");
@@ -96,7 +98,7 @@ fn writer_excludes_readers_and_writers(target: &Target<'_>) {
         reads.load(Ordering::SeqCst),
         writes.load(Ordering::SeqCst),
     );
-    assert_eq!(reads.load(Ordering::SeqCst) + writes.load(Ordering::SeqCst), 600);
+    assert_eq!(reads.load(Ordering::SeqCst) + writes.load(Ordering::SeqCst), 6 * rounds);
     assert!(peak > 1, "readers never overlapped");
     wait_for_state(&clients[0], "threads", "free", is_free);
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use leasehold::{Client, Lease, ReleaseStatus, block_on};
 use leasehold_testkit::deployments::Target;
+use leasehold_testkit::seed;
 use leasehold_testkit::{SeededRandom, cases, scaled};
 
-use crate::common::{seconds, seed};
+use crate::common::seconds;
 
 pub(crate) const CASES: &[crate::Case] = cases![[Listing]: held_names_do_not_collide;];
 

@@ -144,13 +144,3 @@ pub const fn seconds(number: u64) -> Duration {
 pub const fn millis(number: u64) -> Duration {
     Duration::from_millis(number)
 }
-
-/// Returns and prints the seed for a randomized test. `LEASEHOLD_SEED` overrides it.
-#[allow(clippy::disallowed_methods, reason = "the wall clock is a good seed")]
-pub fn seed() -> u64 {
-    let from_env = std::env::var("LEASEHOLD_SEED").ok().and_then(|text| text.parse().ok());
-    let clock = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let seed = from_env.unwrap_or_else(|| clock.unwrap_or_default().as_nanos() as u64);
-    println!("seed {seed}; reproduce with LEASEHOLD_SEED={seed}");
-    seed
-}

@@ -45,7 +45,7 @@ class FencingTable:
         ...     cursor = database.execute("UPDATE account SET balance = balance - 30 WHERE id = 42")
     """
 
-    __slots__ = ("_vendor", "_name", "_style", "create_sql", "remove_sql", "validate_sql")
+    __slots__ = ("_name", "_style", "_vendor", "create_sql", "remove_sql", "validate_sql")
 
     #: Creates the table if it does not exist.
     create_sql: str

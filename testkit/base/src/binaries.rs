@@ -33,7 +33,7 @@ fn build(package: &str, name: &str) -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command.args(["build", "--quiet", "--package", package, "--bin", name]);
-    if cfg!(feature = "etcd") && package != "leasehold-examples" {
+    if cfg!(feature = "etcd") && ["leasehold-testkit", "leasehold-cli"].contains(&package) {
         command.arg("--features=etcd");
     }
     command.arg("--target-dir").arg(target).current_dir(env!("CARGO_MANIFEST_DIR"));

@@ -79,7 +79,7 @@ impl<'n> AcquireArgs<'n> {
 
 impl Peer {
     pub(super) fn start(library: &'static Library, url: &str) -> Result<Self, String> {
-        let mut command = Command::new(locate(library.language)?.join("peer"));
+        let mut command = Command::new(locate(library.language)?);
         command.args([library.name, url]);
         bind_to_parent(&mut command);
         let process = Process::start(&mut command);

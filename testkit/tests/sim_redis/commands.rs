@@ -1,9 +1,10 @@
 //! Data commands, with valid and invalid arguments.
 
 use leasehold_testkit::SeededRandom;
+use leasehold_testkit::seed;
 
 use crate::pair::ServerPair;
-use crate::request::{fill_template, pick, seed, split_args};
+use crate::request::{fill_template, pick, split_args};
 
 /// Request templates; see [`fill_template`] for the placeholders. Lexicographic ranges use the key
 /// `z`, whose scores are all equal, because their result is undefined otherwise.

@@ -1,9 +1,10 @@
 //! Connection state: protocol version, client name, transactions and subscriptions.
 
 use leasehold_testkit::SeededRandom;
+use leasehold_testkit::seed;
 
 use crate::pair::ServerPair;
-use crate::request::{pick, seed, split_args};
+use crate::request::{pick, split_args};
 
 pub(crate) fn connections_match_real_server(servers: &mut ServerPair) {
     let random = SeededRandom::new(seed());

@@ -10,13 +10,6 @@ pub(crate) fn pick<'a, T: ?Sized>(random: &SeededRandom, choices: &[&'a T]) -> &
     choices[usize::try_from(random.below(choices.len() as u64)).expect("index fits in usize")]
 }
 
-pub(crate) fn seed() -> u64 {
-    let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed = seed.unwrap_or_else(|| u64::from(std::process::id()));
-    println!("seed {seed} (SEED={seed} to reproduce)");
-    seed
-}
-
 /// Builds a request from `template`, replacing each placeholder with a random value:
 ///
 /// - `K`: a key. `F`: a field or member. `V`: a value.

@@ -1,10 +1,11 @@
 //! Lua scripts: value conversions and error handling.
 
 use leasehold_testkit::SeededRandom;
+use leasehold_testkit::seed;
 
 use crate::commands::COMMANDS;
 use crate::pair::ServerPair;
-use crate::request::{fill_template, pick, seed, split_args};
+use crate::request::{fill_template, pick, split_args};
 
 /// Scripts that exercise the boundary between Lua and Redis.
 const SCRIPTS: &[&str] = &[

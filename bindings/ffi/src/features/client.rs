@@ -120,13 +120,18 @@ impl Request for DefaultUrl {
     type Response = String;
 
     async fn run(self, _: Handle) -> Result<String> {
-        match self.ignore_environment {
-            #[cfg(feature = "native")]
-            true => leasehold::internal::default_sqlite_url(),
-            #[cfg(feature = "native")]
-            false => leasehold::default_url(),
-            #[cfg(not(feature = "native"))]
-            _ => Err(crate::error::no_files("the default store: pass a transport or memory://")),
+        cfg_select! {
+            feature = "native" => {
+                if self.ignore_environment {
+                    leasehold::internal::default_sqlite_url()
+                } else {
+                    leasehold::default_url()
+                }
+            }
+            _ => {
+                let _ = self.ignore_environment;
+                Err(crate::error::no_files("the default store: pass a transport or memory://"))
+            }
         }
     }
 }

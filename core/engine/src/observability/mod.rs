@@ -10,7 +10,7 @@
 
 // Each acquire call has a `Call`, which turns into a `Hold` when the caller gets its lease. Both report
 // to the client's `Monitor`.
-mod audit;
+pub(crate) mod audit;
 mod call;
 mod counters;
 mod events;
@@ -22,7 +22,7 @@ mod histogram;
 mod jobs;
 mod ledger;
 mod metrics;
-mod monitor;
+pub(crate) mod monitor;
 #[cfg(feature = "opentelemetry")]
 mod opentelemetry;
 mod options;
@@ -31,7 +31,7 @@ mod trace;
 
 #[cfg(feature = "opentelemetry")]
 pub use self::opentelemetry::OpenTelemetry;
-pub use audit::{Audit, AuditTarget};
+pub(crate) use audit::{Audit, AuditTarget};
 pub use audit::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
 pub(crate) use call::{Call, Hold};
 pub use events::{Event, EventKind, Events};
@@ -39,7 +39,7 @@ pub use events::{Event, EventKind, Events};
 pub use file::AuditFile;
 pub use histogram::Distribution;
 pub use metrics::{MetricFamily, MetricKind, Metrics, Series};
-pub use monitor::{LazyMonitor, Monitor};
+pub(crate) use monitor::{LazyMonitor, Monitor};
 pub use options::MetricsOptions;
 pub use stats::{DeadlockStats, LockStats, Stats};
 pub(crate) use trace::Trace;

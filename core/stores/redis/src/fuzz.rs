@@ -39,7 +39,7 @@ static STORE: LazyLock<(Arc<Playback>, Arc<dyn QueueBackend>)> = LazyLock::new(|
 
 /// A lock is granted or renewed only if a reply says so, and an invalid reply is a store error.
 ///
-/// The input is the name of an operation, a space, and the [replies](parse_replies) or the notification.
+/// The input is the name of an operation, a space, and the replies or the notification.
 pub fn replies(input: &str) -> bool {
     let (server, store) = &*STORE;
     let Some((operation, text)) = input.split_once(' ') else { return false };

@@ -2,7 +2,7 @@
 //!
 //! Each lock is one row, which contains its leases and tombstones, and each waiter is a row of its
 //! own. An operation takes two round trips: the first locks the row and reads it with the head of its
-//! queue, and the second writes what the [state machine](super::queue::rules) decided and commits. An
+//! queue, and the second writes what the [state machine](leasehold_engine::raw::queue::rules) decided and commits. An
 //! uncontended acquire or release takes one, and so does joining a queue. All times come from the
 //! database's clock.
 //!

@@ -108,7 +108,7 @@ CREATE TABLE IF NOT EXISTS {waiters} (
         )
     }
 
-    /// Returns the query of [`check_lease_sql`](crate::fencing::sql::check_lease_sql).
+    /// Returns the query of `leasehold::fencing::sql::check_lease_sql`.
     pub fn check_lease_sql(&self) -> String {
         let locks = self.table("locks");
         let prefix = &self.table_prefix;

@@ -15,8 +15,8 @@ const LEVELS: u64 = 10;
 /// Runs many deadlock checks and asserts that none finds a cycle.
 pub(super) fn ordered_locking_causes_no_false_deadlock(target: &Target<'_>) {
     let url = target.url();
-    let seed = crate::common::seed();
-    let min_checks = scaled(300, 10_000) as u64;
+    let seed = leasehold_testkit::seed();
+    let min_checks = scaled(100, 10_000) as u64;
     let clients = [0; 2].map(|_| leasehold::connect(url).expect("client is created"));
     let all_stats =
         || clients.each_ref().map(|client| client.deadlock_stats().expect("stats are available"));

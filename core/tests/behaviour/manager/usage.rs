@@ -7,8 +7,7 @@ use leasehold::manager::{Config, Manager};
 use leasehold::{Lease, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::cases;
-
-use crate::common::seed;
+use leasehold_testkit::seed;
 
 pub(super) const STANDALONE: &[super::Standalone] = cases![
     held_waiting_and_idle_handles_are_counted,

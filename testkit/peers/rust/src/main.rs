@@ -71,7 +71,7 @@ fn millis(text: &str) -> Result<Duration, Failure> {
 
 /// Returns rslock's version from Cargo.lock.
 fn version() -> &'static str {
-    let (_, rest) = include_str!("../Cargo.lock")
+    let (_, rest) = include_str!("../../../../Cargo.lock")
         .split_once("name = \"rslock\"\nversion = \"")
         .unwrap_or_default();
     rest.split('"').next().unwrap_or_default()

@@ -11,7 +11,6 @@ use std::time::Duration;
 use leasehold::{Client, ErrorKind, ReleaseStatus, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::history::History;
-use leasehold_testkit::oracle::boot_nanos;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 
 use super::fixture::{Fixture, Test, now, report, test};
@@ -27,9 +26,7 @@ const MIN_RELEASES: usize = 30;
 const MAX_DURATION: Duration = Duration::from_secs(60);
 
 fn record_under_random_faults(fixture: &Fixture<'_>) {
-    let seed = std::env::var("LEASEHOLD_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed = seed.unwrap_or_else(boot_nanos);
-    report(&format!("LEASEHOLD_SEED={seed}"));
+    let seed = leasehold_testkit::seed();
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("a target directory");
     let file = format!("histories/{}.jsonl", fixture.server.kind().name());
     let history = History::create(&target.join(file)).expect("create the history file");

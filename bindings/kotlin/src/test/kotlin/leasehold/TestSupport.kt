@@ -139,10 +139,10 @@ internal suspend fun awaitNoLocks(client: Client) = eventually("all locks to be 
 internal suspend fun awaitWaiters(client: Client, name: String, count: Long = 1) =
     eventually("$count waiters on lock $name") { client.inspect(name).waiterCount == count }
 
-/** Returns a random generator and prints its seed. Set the `SEED` environment variable to reuse a seed. */
+/** Returns a random generator and prints its seed. That is `LEASEHOLD_SEED`, or else 1, or a new one in a soak run. */
 internal fun seededRandom(): Random {
-    val seed = System.getenv("SEED")?.toLong() ?: Random.nextLong()
-    println("SEED=$seed")
+    val seed = System.getenv("LEASEHOLD_SEED")?.toLong() ?: scaled(1L, Random.nextLong())
+    println("LEASEHOLD_SEED=$seed")
     return Random(seed)
 }
 
