@@ -20,9 +20,11 @@ basic-suites: basic-set-up
 	@TIER=basic $(call together,test-rust,test-python test-node,basic-set-up)
 
 BINDINGS := test-python test-node test-kotlin test-wasm test-swift
-INTEGRATIONS := test-ops test-dashboard $(addprefix test-frameworks-,python node jvm)
+# The two lists take about equally long.
+REST_FIRST := test-rust-shared test-simulate test-demo test-ops test-dashboard
+REST_SECOND := $(BINDINGS) test-samples $(addprefix test-frameworks-,python node jvm)
 rest-suites: rest-set-up
-	@TIER=rest $(call together,test-rust-shared test-simulate test-demo $(INTEGRATIONS),$(BINDINGS) test-samples,$(REST_SET_UP)) || code=$$?; \
+	@TIER=rest $(call together,$(REST_FIRST),$(REST_SECOND),$(REST_SET_UP)) || code=$$?; \
 	  TIER=rest $(SUBMAKE) --keep-going $(addprefix -o ,$(REST_SET_UP)) test-rust-faults test-porcupine; \
 	  exit $${code:-0}
 
@@ -99,15 +101,15 @@ test-rust: $(TIER_SET_UP) ## Test the Rust crates, the CLI and the examples (TES
 	@$(SUITE) run rust$(TIER_SUFFIX) -- $(IN_TIER) $(CARGO_TEST) $(TESTS) -- --show-output $(ARGS)
 
 # The two halves of `make test-rust TIER=rest`. The tests that load or disturb a server get the machine to
-# themselves, because beside a compiler they lose leases that they expect to keep.
+# themselves, because beside a compiler they lose leases that they expect to keep. Most of them wait, so
+# their harnesses run more at once than RUST_TEST_THREADS says.
 FAULT_TESTS := stores system
 .PHONY: test-rust-shared test-rust-faults
 test-rust-shared: $(TIER_SET_UP)
 	@$(SUITE) run rust$(TIER_SUFFIX) -- $(IN_TIER) $(CARGO_TEST) \
 	  $(addprefix --test ,$(filter-out --test $(FAULT_TESTS),$(TESTS))) -- --show-output
 test-rust-faults: $(TIER_SET_UP)
-	@$(SUITE) run rust-faults -- $(IN_TIER) $(CARGO_TEST) $(addprefix --test ,$(FAULT_TESTS)) -- \
-	  --show-output --test-threads $(RUST_TEST_THREADS)
+	@$(SUITE) run rust-faults -- $(IN_TIER) $(CARGO_TEST) $(addprefix --test ,$(FAULT_TESTS)) -- --show-output
 
 test-python: $(TIER_SET_UP) ## Test the Python package (ARGS="-k fork")
 	@$(SUITE) run python$(TIER_SUFFIX) -- $(IN_TIER) $(PYTEST) $(PYTEST_WORKERS) python $(ARGS)

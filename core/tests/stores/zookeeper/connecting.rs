@@ -40,11 +40,11 @@ pub(super) fn minimal_acl_allows_everything_and_keeps_others_out(servers: &ZooKe
         assert_eq!(block_on(waiter.join().expect("no panic").release()), ReleaseStatus::Released);
     });
     assert_eq!(block_on(client.count_down_latch("latch", 2).count_down(1)).expect("counted"), 1);
-    acquire_error(&format!("{}?acl=creator", servers.url()), "acl=creator needs");
+    acquire_error(&format!("{}&acl=creator", servers.url()), "acl=creator needs");
 }
 
 pub(super) fn unusable_tls_options_are_reported(servers: &ZooKeeperEnsemble) {
-    let url = format!("{}?ca={}", servers.url(), servers.file("ca.crt"));
+    let url = format!("{}&ca={}", servers.url(), servers.file("ca.crt"));
     if cfg!(feature = "zookeeper-tls") {
         assert_eq!(acquire_error(&url, "ca.crt").kind(), ErrorKind::InvalidInput);
     } else {

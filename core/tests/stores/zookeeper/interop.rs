@@ -21,10 +21,11 @@ pub(super) fn tests(servers: &Shared<ZooKeeperEnsemble>) -> Vec<Test> {
 }
 
 fn excludes_and_shares_one_queue(servers: &ZooKeeperEnsemble, library: &'static Library) {
-    let client = connect(&format!("{}?dialect={}", servers.url(), library.name));
+    let client = connect(&format!("{}&dialect={}", servers.url(), library.name));
     // The peers need their chroot to exist.
     let _parent = acquire(&client, &format!("parent of {}", library.name), TTL);
-    let mut peer = library.start(&servers.url()).expect("the peer starts");
+    let without_parameters = servers.url_with(&servers.addresses()[0].to_string());
+    let mut peer = library.start(&without_parameters).expect("the peer starts");
     let name = format!("job:{}", library.name);
     let once = AcquireArgs::new(&name, TTL);
 
