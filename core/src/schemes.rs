@@ -112,6 +112,7 @@ mod tests {
             ("memory://a-b_c.1", "memory", "memory://a-b_c.1"),
             ("sqlite:///var/lib/locks.db", "sqlite", "sqlite:///var/lib/locks.db"),
             ("valkeys+cluster://a", "redis", "rediss+cluster://a:6379"),
+            #[cfg(feature = "mysql")]
             ("mariadb://u@h/db", "mysql", "mysql://***@h:3306/db"),
         ] {
             let url = parse_url(text).unwrap();
@@ -165,6 +166,7 @@ mod tests {
         }
     }
 
+    #[cfg(feature = "zookeeper")]
     #[test]
     fn dot_segments_do_not_hide_an_unescaped_delimiter() {
         for text in ["zookeeper://user:1/canary/x@host/../locks", "zookeeper://a,b/x@y/../locks"] {

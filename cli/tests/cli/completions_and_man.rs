@@ -51,6 +51,7 @@ fn every_command_has_a_man_page() {
         ("request-release", ".TH leasehold-request-release 1", "grace"),
         ("force-release", ".TH leasehold-force-release 1", "fencing"),
         ("doctor", ".TH leasehold-doctor 1", "severity"),
+        #[cfg(feature = "sql")]
         ("migrate", ".TH leasehold-migrate 1", "print"),
         ("reshard", ".TH leasehold-reshard 1", "force"),
         ("advise", ".TH leasehold-advise 1", "consistency"),

@@ -39,6 +39,7 @@ fn errors_exit_with_1() {
     for (url, code) in [
         (&*fixture.url(), "STORE_FAILED"),
         ("redis://:canary@127.0.0.1:1", "STORE_UNAVAILABLE"),
+        #[cfg(feature = "sql")]
         ("postgres://app:canary@127.0.0.1:1/orders", "STORE_UNAVAILABLE"),
         // Not even root may create a file there.
         #[cfg(target_os = "linux")]

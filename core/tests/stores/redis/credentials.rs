@@ -113,7 +113,15 @@ fn provider_errors_are_reported() -> Outcome {
 fn other_stores_reject_a_provider() -> Outcome {
     let provider = Arc::new(Provider(Mutex::new(None)));
     let options = ClientOptions::default().credentials(provider);
-    let urls = ["memory://", "sqlite:///a.db", "etcd://a", "zookeeper://a", "redlock://a,b,c"];
+    let urls = [
+        "memory://",
+        "sqlite:///a.db",
+        "redlock://a,b,c",
+        #[cfg(feature = "etcd")]
+        "etcd://a",
+        #[cfg(feature = "zookeeper")]
+        "zookeeper://a",
+    ];
     let custom = TestStore::new().expect("a store").client_with(options.clone());
     for result in
         urls.map(|url| leasehold::connect_with(url, options.clone())).into_iter().chain([custom])
