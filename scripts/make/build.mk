@@ -34,10 +34,11 @@ endef
 	@! $(TOOLCHAIN) node >/dev/null || node/scripts/fetch $*
 
 # `--all-targets` would also link an empty test binary for each program, and build the code generators.
+# `--tests` builds only the programs of packages that have integration tests, so `oracle-step` is named.
 .PHONY: build build-rust
 build: build-rust place-python place-node ## Build the Rust libraries, programs and tests, and the Python and Node packages
 build-rust: preflight $(VENV)/ready
-	@$(SUITE) run build -- cargo build $(TESTED) --lib --tests
+	@$(SUITE) run build -- cargo build $(TESTED) --lib --tests --bin oracle-step
 
 # The test kit is left out. It is a development dependency, so `--examples` still selects the features of
 # the tests, which then reuse all of this build.

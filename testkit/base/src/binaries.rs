@@ -24,7 +24,9 @@ fn build(package: &str, name: &str) -> PathBuf {
     // `make test` has already built the binaries. Building one separately selects different
     // features, and takes about a minute.
     if let Some(dir) = std::env::var_os("LEASEHOLD_PROGRAMS") {
-        return PathBuf::from(dir).join(name);
+        let program = PathBuf::from(dir).join(name);
+        assert!(program.exists(), "{} is missing: add it to a build target", program.display());
+        return program;
     }
     // The test is target/<profile>/deps/<test>, and the binaries are in target/<profile>.
     let test = std::env::current_exe().expect("path of the test executable");
