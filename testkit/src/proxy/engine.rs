@@ -238,7 +238,11 @@ impl Engine {
     }
 
     pub(super) fn refuse(&mut self) {
-        self.listener = None;
+        // A child that another thread is starting has a copy of the socket until its `exec`, and would
+        // keep it listening. On Linux, a shutdown ends that for all copies.
+        if let Some(listener) = self.listener.take() {
+            let _ = rustix::net::shutdown(&listener, rustix::net::Shutdown::Read);
+        }
     }
 
     pub(super) fn listen(&mut self) -> std::io::Result<()> {
@@ -275,4 +279,24 @@ pub(super) fn listen(port: u16) -> std::io::Result<TcpListener> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     listener.set_nonblocking(true)?;
     Ok(listener)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_while_a_copy_of_the_listener_is_open() {
+        let listener = listen(crate::server::ports::free_port()).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _inherited = listener.try_clone().unwrap();
+        let (wake, _) = UnixStream::pair().unwrap();
+        let (_, commands) = std::sync::mpsc::channel();
+        let mut engine =
+            Engine::new(listener, address.port(), address, wake, commands, Arc::default());
+        engine.refuse();
+        TcpStream::connect(address).unwrap_err();
+        engine.listen().unwrap();
+        TcpStream::connect(address).unwrap();
+    }
 }
