@@ -284,10 +284,12 @@ pub(super) fn listen(port: u16) -> std::io::Result<TcpListener> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+    use crate::server::ports::free_port;
 
     #[test]
     fn refuses_while_a_copy_of_the_listener_is_open() {
-        let listener = listen(crate::server::ports::free_port()).unwrap();
+        // Another process can take a free port first.
+        let listener = (0..20).find_map(|_| listen(free_port()).ok()).expect("find a free port");
         let address = listener.local_addr().unwrap();
         let _inherited = listener.try_clone().unwrap();
         let (wake, _) = UnixStream::pair().unwrap();
