@@ -115,11 +115,12 @@ place-kotlin:
 	fi
 
 WASM_TARGET := wasm32-unknown-unknown
-# Optimizing the module takes minutes, so the tests use one that is not, except in `make test-extra`.
+# Fully optimizing the module takes minutes, so only `make test-extra` tests that one. Without any
+# optimization, the module is too large for Chromium.
 WASM_PROFILE ?= dev
 place-wasm: bindings/wasm/node_modules/ready
 	@if $(TOOLCHAIN) wasm; then \
-	  cargo build --target $(WASM_TARGET) --profile $(WASM_PROFILE) -p leasehold-wasm; \
+	  cargo build --target $(WASM_TARGET) --profile $(WASM_PROFILE) --config profile.dev.opt-level=1 -p leasehold-wasm; \
 	  node bindings/wasm/scripts/build.mjs $(NATIVE)/leasehold-wasm-bindgen \
 	    $(CARGO_TARGET_DIR)/$(WASM_TARGET)/$(WASM_PROFILE:dev=debug)/leasehold_wasm.wasm; \
 	fi

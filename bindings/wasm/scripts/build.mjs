@@ -10,6 +10,9 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 
+/** Chromium refuses to compile a larger module synchronously on the main thread. */
+const MAX_MODULE_BYTES = 8 * 2 ** 20;
+
 if (process.argv.length !== 4) {
   console.error("usage: build.mjs BINDGEN MODULE");
   process.exit(64);
@@ -31,6 +34,10 @@ for (const name of ["helpers.mts", "scenario-runner.mts", "scenario-recipes.mts"
 
 run(bindgen, module, "src/generated");
 const bytes = readFileSync("src/generated/leasehold_bg.wasm");
+if (bytes.length > MAX_MODULE_BYTES) {
+  console.error(`${module} is too large for a browser, at ${bytes.length} bytes: optimize it more`);
+  process.exit(1);
+}
 writeFileSync(
   "src/generated/base64.ts",
   `export default "${bytes.toString("base64")}" as string;\n`,
