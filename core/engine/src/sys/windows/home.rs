@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use known_folders::{KnownFolder, get_known_folder_path};
 
+/// Returns the directory in which this user's files are kept.
 pub fn directory() -> io::Result<PathBuf> {
     let missing = || io::Error::new(io::ErrorKind::NotFound, "the user has no profile directory");
     get_known_folder_path(KnownFolder::Profile).ok_or_else(missing)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use socket2::SockRef;
 
 /// Tokio has no Unix sockets on Windows, so no such value is ever created.
-pub(crate) type UnixStream = tokio::net::TcpStream;
+pub type UnixStream = tokio::net::TcpStream;
 
 pub(crate) async fn connect_unix(_path: &str) -> io::Result<UnixStream> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "Unix sockets are not supported on Windows"))
