@@ -93,6 +93,8 @@ check_command() {
 
 # Usage: check_size FILE MB
 check_size() {
+  # The limits are those of the optimized packages.
+  [ "${PACKAGE_PROFILE:-dist}" = dist ] || return 0
   check "${1##*/} is under $2 MB" test "$(wc -c <"$1")" -lt "${2}000000"
 }
 
