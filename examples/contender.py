@@ -2,7 +2,7 @@
 
 It reads one command per line from stdin, and reports one event per line on stdout. It reads a
 counter after acquiring the lock and writes the next value later, which is correct only under the
-lock. Each critical section is logged in the format described in testkit/src/oracle.rs, so that
+lock. Each critical section is logged in the format described in testkit/base/src/oracle.rs, so that
 the demo can check for overlaps.
 """
 

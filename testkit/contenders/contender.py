@@ -1,6 +1,6 @@
 """`contender.py URL NAME COUNT DIR ID` acquires a lock COUNT times, and logs each critical section
-for the oracle. testkit/src/oracle.rs describes the file format. It is reimplemented here so that
-the log does not depend on the library under test.
+for the oracle. testkit/base/src/oracle.rs describes the file format. It is reimplemented here so
+that the log does not depend on the library under test.
 
 It prints `ready`, waits for a line on stdin, and prints `done` at the end.
 """

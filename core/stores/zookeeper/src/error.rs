@@ -49,7 +49,9 @@ pub(super) fn convert_connect(url: &ZooKeeperUrl, error: zk::Error, advice: Opti
     };
     unavailable(
         url,
-        &format!("accepted no connection; check the address and the quorum, and {tls}"),
+        &format!(
+            "accepted no connection; check the address and the quorum, raise connection_timeout= if its disk is slow, and {tls}"
+        ),
     )
 }
 
