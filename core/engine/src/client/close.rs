@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{Ordering, fence};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -93,12 +93,10 @@ impl<'a> Group<'a> {
 
     fn begin(&self, deadline: BootTime, own: &Scope) {
         // The caller is not going to acquire anything under its own leases while it waits here.
-        own.leases().iter().for_each(|lease| lease.holder.set_anonymous(false));
+        own.leases().iter().for_each(|lease| lease.set_anonymous(false));
         for context in &self.contexts {
             let _ = context.closing.set(Closing { deadline, clients: Arc::clone(&self.ids) });
         }
-        // Pairs with the fence in `Lease::on_close`.
-        fence(Ordering::SeqCst);
         self.running().iter().for_each(|lease| self.contexts[0].notify_closing(lease));
     }
 
@@ -135,23 +133,23 @@ impl Drop for Group<'_> {
             context.breaker.close(LostReason::Shutdown);
             let watchdog = &context.runtime.watchdog;
             for lease in watchdog.leases(|lease| Arc::ptr_eq(lease.store(), &context.store)) {
-                if lease.holder.withhold() {
+                if lease.withhold() {
                     watchdog.lose(&lease, LostReason::Shutdown);
                     watchdog.release_in_background(&lease);
                 } else {
                     lease.stop_renewing();
-                    watchdog.lose_but_keep(&lease);
+                    lease.lose_but_keep();
                 }
             }
         }
     }
 }
 
-/// Returns the leases that callers of `clients` have, or their keepers.
+/// Returns the leases that callers of `clients` have, including those whose locks are only kept.
 fn running(runtime: &Runtime, clients: &[usize]) -> Vec<Arc<LeaseState>> {
-    let mut leases = runtime.watchdog.leases(|lease| lease.holder.belongs_to(clients));
+    let mut leases = runtime.watchdog.leases(|lease| lease.belongs_to(clients));
     // A lease ends a moment before it leaves the watchdog.
-    leases.retain(|lease| lease.is_held());
+    leases.retain(|lease| lease.is_held_or_kept());
     leases
 }
 

@@ -7,7 +7,6 @@
 //! * a lease that was delivered before the closing began, and whose work runs in no scope.
 
 use std::sync::Arc;
-use std::sync::atomic::{Ordering, fence};
 
 use super::{ClientContext, Lease, Scope};
 use crate::runtime::run_unless;
@@ -61,21 +60,20 @@ impl ClientContext {
         scope: &Scope,
         owner: Option<Owner>,
     ) -> Option<Arc<LeaseState>> {
-        let enclosing = scope.leases().iter().map(LeaseState::or_keeper);
         let is_sponsor = |lease: &LeaseState| {
-            lease.holder.belongs_to(&closing.clients)
-                && (lease.holder.is_anonymous() || (owner.is_some() && lease.owner() == owner))
+            lease.belongs_to(&closing.clients)
+                && (lease.is_anonymous() || (owner.is_some() && lease.owner() == owner))
         };
         let others = std::iter::once_with(|| self.runtime.watchdog.leases(is_sponsor)).flatten();
-        enclosing.cloned().chain(others).find(|lease| lease.is_held())
+        scope.leases().iter().cloned().chain(others).find(|lease| lease.is_held_or_kept())
     }
 
     /// Applies the [`OnClose`] of `lease`.
     pub(crate) fn notify_closing(&self, lease: &LeaseState) {
         let watchdog = &self.runtime.watchdog;
-        match lease.holder.on_close.get() {
+        match lease.on_close() {
             // A holder that listens gets a release request, and stays the holder meanwhile.
-            Some(OnClose::Stop) if !lease.holder.listens() => watchdog.lose_but_keep(lease),
+            Some(OnClose::Stop) if !lease.listens() => lease.lose_but_keep(),
             Some(OnClose::Release) => {
                 let _in_flight = self.runtime.reaper.track_in_flight(lease.store());
                 if watchdog.lose(lease, LostReason::Shutdown) {
@@ -90,9 +88,8 @@ impl ClientContext {
 impl Lease {
     /// Sets what happens to this lease when its client begins to close.
     pub(crate) fn on_close(&self, action: OnClose) {
-        let _ = self.state().holder.on_close.set(action);
         // `close` accesses the two in reverse, so at least one of them sees the other's write.
-        fence(Ordering::SeqCst);
+        self.state().set_on_close(action);
         if self.inner.context.closing.initialized() {
             self.inner.context.notify_closing(self.state());
         }

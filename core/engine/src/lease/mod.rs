@@ -86,7 +86,11 @@ pub(crate) trait Successors: Send + Sync {
 #[must_use = "the lock is released immediately if the lease is dropped"]
 pub struct Lease {
     inner: ForkLocal<Inner>,
+    // These are copied from the state, whose mutex a forked child must not take. They change only while
+    // the state has no other handle.
     fencing_token: AtomicU64,
+    is_shared: AtomicBool,
+    is_degraded: bool,
 }
 
 /// A forked child may read only the immutable fields.
@@ -124,6 +128,8 @@ impl Lease {
         successors: Option<Arc<dyn Successors>>,
     ) -> Self {
         let (released, lost_at_release, seen, usage, hold) = Default::default();
+        let is_shared = AtomicBool::new(state.mode() == LockMode::Shared);
+        let is_degraded = state.is_degraded();
         let inner = Inner {
             state,
             context: Arc::clone(context),
@@ -136,7 +142,14 @@ impl Lease {
             hold,
             successors,
         };
-        Self { inner: ForkLocal::new(inner), fencing_token: AtomicU64::new(fencing_token) }
+        let fencing_token = AtomicU64::new(fencing_token);
+        Self { inner: ForkLocal::new(inner), fencing_token, is_shared, is_degraded }
+    }
+
+    /// Marks a lease of the client's private store as degraded.
+    pub(crate) fn into_degraded(self) -> Self {
+        self.inner.state.set_degraded();
+        Self { is_degraded: true, ..self }
     }
 
     /// Returns another handle on this lease, or `None` if it has ended. The lock stays held until
@@ -169,17 +182,15 @@ impl Lease {
             return Ok(self);
         }
         let Inner { state, context, released, .. } = &*self.inner;
-        if !state.holder.deliver(context.id()) {
+        if !state.deliver(context.id()) {
             call.failed(&Error::closed());
             return Err(Error::closed());
         }
         if state.has_one_handle() {
-            state.holder.set_anonymous(!context.closing.initialized());
+            state.set_anonymous(!context.closing.initialized());
         }
         state.start_min_hold();
-        if !state.is_degraded() {
-            state.set_monitor(&context.monitor);
-        }
+        state.set_monitor(&context.monitor);
         let bytes = size_of::<Self>() + size_of::<LeaseState>();
         let hold = Arc::new(call.acquired(self.stored_token(), bytes));
         let _ = self.inner.hold.set(Arc::clone(&hold));
@@ -247,7 +258,7 @@ impl Lease {
     /// store responds again.
     #[must_use]
     pub fn is_degraded(&self) -> bool {
-        self.inner.state.is_degraded()
+        self.is_degraded
     }
 
     /// Returns the epoch of a read lease, or `None` in other modes.
@@ -262,7 +273,11 @@ impl Lease {
     /// Returns the mode in which the lock is currently held.
     #[must_use]
     pub fn mode(&self) -> LockMode {
-        self.inner.state.mode()
+        match self.inner.state.lease_ref().mode {
+            permits @ LockMode::Permits { .. } => permits,
+            _ if self.is_shared.load(Ordering::Acquire) => LockMode::Shared,
+            _ => LockMode::Exclusive,
+        }
     }
 
     /// Returns the owner that acquired the lease, if any.
@@ -381,15 +396,17 @@ impl Lease {
     /// Cancels [`min_hold`](crate::LockOptions::min_hold), so that a release frees the lock
     /// immediately. Use it if the work was not done, and another process should try.
     pub fn cancel_min_hold(&self) {
-        self.inner.state.cancel_min_hold();
-        self.inner.state.or_keeper().cancel_min_hold();
+        if !self.inner.forked() {
+            self.inner.state.cancel_min_hold();
+        }
     }
 
     /// Makes [`release_all`](crate::release_all) skip this lease, so that it expires
     /// after the process exits. Use it if the holder is a thread that may still be working at exit.
     pub fn expire_at_exit(&self) {
-        self.inner.state.set_expires_at_exit();
-        self.inner.state.or_keeper().set_expires_at_exit();
+        if !self.inner.forked() {
+            self.inner.state.set_expires_at_exit();
+        }
     }
 
     /// Declares that a garbage collector drops this lease, possibly while its holder still runs. If
@@ -408,7 +425,7 @@ impl Lease {
     #[doc(hidden)]
     #[must_use]
     pub fn holder_key(&self) -> Option<(String, u64)> {
-        let state = self.state();
+        let state = Some(self.state()).filter(|_| !self.inner.forked())?;
         Some((state.store().holder_key(state.lease_ref())?, self.stored_token()))
     }
 
@@ -434,10 +451,15 @@ impl Lease {
         self.inner.state.set_fencing_token(fencing_token);
     }
 
+    pub(crate) fn set_mode(&self, mode: LockMode) {
+        self.is_shared.store(mode == LockMode::Shared, Ordering::Release);
+        self.inner.state.set_mode(mode);
+    }
+
     /// Applies a successful upgrade: the lease becomes exclusive and reentrant, with a new token.
     pub(crate) fn finish_upgrade(&self, fencing_token: u64) {
         let state = self.state();
-        state.set_mode(LockMode::Exclusive);
+        self.set_mode(LockMode::Exclusive);
         self.set_fencing_token(fencing_token);
         if self.owner().is_some() {
             self.inner.context.reentrancy.record_upgrade(state);
@@ -493,16 +515,14 @@ impl Inner {
         successors.is_some_and(|next| next.hand_off(&self.state, &self.context, now))
     }
 
-    /// Ends the lease after its last handle has left, and returns the state whose lock must be
-    /// released. After a loss, that is the keeper, if any.
-    fn end(&self) -> Option<&Arc<LeaseState>> {
-        let ended = if self.state.end() {
-            &self.state
-        } else {
-            self.state.holder.keeper.get().filter(|keeper| keeper.end())?
-        };
-        self.context.runtime.watchdog.unregister(ended);
-        Some(ended)
+    /// Ends the lease after its last handle has left. Returns whether its lock must be released, which
+    /// after a loss is so only if the lock was kept.
+    fn end(&self) -> bool {
+        let ended = self.state.end();
+        if ended {
+            self.context.runtime.watchdog.unregister(&self.state);
+        }
+        ended
     }
 
     /// Stops counting the lease as held in the usage registry and, unless it is lost, in the metrics.
@@ -521,7 +541,7 @@ impl Drop for Inner {
         if self.released.load(Ordering::Acquire) {
             return;
         }
-        let is_kept = self.state.holder.keeper.get().is_some();
+        let is_kept = self.state.was_kept();
         if *self.released_after_loss.get_mut() || (is_kept && *self.garbage_collected.get_mut()) {
             return self.mark_idle();
         }
@@ -534,8 +554,8 @@ impl Drop for Inner {
         }
         // A shutdown that finds the lease ended must wait for the release that is enqueued below.
         let _in_flight = runtime.reaper.track_in_flight(self.state.store());
-        if let Some(ended) = self.end() {
-            runtime.reaper.release(ended);
+        if self.end() {
+            runtime.reaper.release(&self.state);
             self.successors.iter().for_each(|successors| successors.on_release());
         }
     }

@@ -117,7 +117,7 @@ impl Lease {
         // Track the release before unregistering the lease, so that a shutdown finds it in one of
         // the two places.
         let in_flight = runtime.reaper.track_in_flight(self.state().store());
-        let state = self.inner.end()?;
+        let state = self.inner.end().then(|| self.state())?;
         state.prune_listeners();
         let successors = self.inner.successors.as_deref();
         Some(ReleaseGuard { state, runtime, successors, armed: true, _in_flight: in_flight })
@@ -126,7 +126,7 @@ impl Lease {
     /// Returns the final status of a release to which the store has responded with `status`.
     fn finish_release(&self, status: ReleaseStatus) -> ReleaseStatus {
         self.inner.hold.get().inspect(|hold| hold.release_finished());
-        // The release of a keeper does not undo the loss that the holder was told of.
+        // The release of a kept lock does not undo the loss that the holder was told of.
         let status = self.state().lost_reason().map_or(status, ReleaseStatus::Lost);
         self.record_loss(status);
         status

@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use pin_project_lite::pin_project;
 
 use super::{ClientContext, Lease};
+use crate::sys::fork::ForkLocal;
 use crate::watchdog::{Callback, LeaseState};
 use crate::{Error, Name, Result};
 
@@ -22,7 +23,7 @@ thread_local! {
 /// The leases under which some code runs. [`Lease::scope`] is the usual way to enter one; a language
 /// binding builds it from the context of its own caller.
 #[derive(Clone, Default)]
-pub struct Scope(Option<Arc<[Arc<LeaseState>]>>);
+pub struct Scope(Option<Arc<ForkLocal<Vec<Arc<LeaseState>>>>>);
 
 impl Scope {
     /// Returns the scope of the calling future.
@@ -37,7 +38,7 @@ impl Scope {
         let is_open = |lease: &&Lease| !lease.inner.forked() && !lease.is_released();
         let added = leases.into_iter().filter(is_open).map(Lease::state);
         let all: Vec<_> = self.leases().iter().cloned().chain(added.cloned()).collect();
-        Self((!all.is_empty()).then(|| all.into()))
+        Self((!all.is_empty()).then(|| Arc::new(ForkLocal::new(all))))
     }
 
     /// Runs `work` in this scope.
@@ -45,19 +46,20 @@ impl Scope {
         Scoped { scope: self, work }
     }
 
+    /// Returns the leases, of which a forked child has none.
     pub(crate) fn leases(&self) -> &[Arc<LeaseState>] {
-        self.0.as_deref().unwrap_or_default()
+        self.0.as_deref().filter(|leases| !leases.forked()).map_or(&[], |leases| leases)
     }
 
     /// Fails if the caller is a recipe's callback that runs under lock `name` of `client`'s store.
     ///
     /// Other leases are not checked, because a task that a holder has started can wait for its lock.
     pub(crate) fn reject_own_lock(&self, client: &ClientContext, name: &Name) -> Result<()> {
-        for lease in self.leases().iter().map(LeaseState::or_keeper) {
-            let Some(Callback { role, store_url }) = lease.holder.callback.get() else { continue };
+        for lease in self.leases() {
+            let Some(Callback { role, store_url }) = lease.callback() else { continue };
             let is_same_store = Arc::ptr_eq(lease.store(), &client.store)
-                || (store_url.is_some() && *store_url == client.store_url);
-            if is_same_store && lease.lease_ref().name == *name && lease.is_held() {
+                || (store_url.is_some() && store_url == client.store_url);
+            if is_same_store && lease.lease_ref().name == *name && lease.is_held_or_kept() {
                 let cycle = format!(
                     "the {role} that requests it already holds it, and would wait for itself: \
                      do the work without acquiring it again"
@@ -130,7 +132,7 @@ impl Lease {
     /// Declares that a recipe runs a user's function, the `role`, under this lease.
     pub(crate) fn set_callback(&self, role: &'static str) {
         let store_url = self.inner.context.store_url.clone();
-        let _ = self.state().holder.callback.set(Callback { role, store_url });
+        self.state().set_callback(Callback { role, store_url });
     }
 
     /// Declares that the work under this lease runs in a [`Scope`] that contains it. Otherwise a
@@ -138,8 +140,8 @@ impl Lease {
     #[doc(hidden)]
     pub fn set_scoped(&self) {
         // The outermost of reentrant leases decides.
-        if self.state().has_one_handle() {
-            self.state().holder.set_anonymous(false);
+        if !self.inner.forked() && self.state().has_one_handle() {
+            self.state().set_anonymous(false);
         }
     }
 }

@@ -207,8 +207,7 @@ impl Lock {
         (options.wait, options.on_unavailable) = (WaitTimeout::Unbounded, OnUnavailable::Wait);
         let (attempt, mut spec, _) = self.begin()?;
         let lease = attempt.local().acquire_one(&mut spec).await?.ok_or_else(Error::closed)?;
-        lease.state().set_degraded();
-        Ok(lease)
+        Ok(lease.into_degraded())
     }
 
     /// Acquires the lock without waiting. Returns `None` if it is busy.

@@ -67,7 +67,7 @@ impl Lease {
     pub async fn downgrade(&self) -> Result<()> {
         let mut guard = self.begin_conversion(LockMode::Shared, "downgrade")?;
         let state = self.state();
-        state.set_mode(LockMode::Shared);
+        self.set_mode(LockMode::Shared);
         let fencing_token = self.convert(&mut guard).await?;
         if fencing_token != state.fencing_token().max(self.stored_token())
             && !state.may_be_upgraded()
@@ -194,12 +194,6 @@ struct ConversionGuard<'a> {
 
 impl Drop for ConversionGuard<'_> {
     fn drop(&mut self) {
-        if self.in_flight {
-            self.state.set_in_doubt();
-            if self.mode == LockMode::Exclusive {
-                self.state.set_may_be_upgraded();
-            }
-        }
-        self.state.end_conversion();
+        self.state.end_conversion(self.in_flight.then_some(self.mode));
     }
 }

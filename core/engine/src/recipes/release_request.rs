@@ -256,7 +256,7 @@ impl Lease {
     /// [`release_requests`](Self::release_requests) does.
     pub fn on_release_requested(&self, mut listener: impl FnMut(ReleaseRequest) + Send + 'static) {
         let Some(watcher) = self.release_request_watcher() else { return };
-        watcher.state.holder.set_listens();
+        watcher.state.set_listens();
         // Each listener receives every request, including those that other listeners have seen.
         let watcher = ReleaseRequestWatcher { seen: Arc::default(), ..watcher };
         let env = self.runtime().env.clone();
@@ -287,7 +287,7 @@ impl Lease {
 
 impl ReleaseRequestWatcher {
     async fn next(&self) -> Result<Option<ReleaseRequest>> {
-        self.state.holder.set_listens();
+        self.state.set_listens();
         let ended = self.state.ended(&self.released);
         let request =
             async { run_unless(self.closing_request(), self.request()).await.unwrap_or_else(Ok) };

@@ -30,6 +30,11 @@ impl Env {
         Self { clock, random, executor, jitter, server_replied: Arc::default(), skips_time: false }
     }
 
+    #[cfg(all(test, feature = "native"))]
+    pub(crate) fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
+        Self { clock, ..self }
+    }
+
     pub(crate) fn for_test_store(self) -> Self {
         Self { skips_time: true, ..self }
     }

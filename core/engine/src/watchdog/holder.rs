@@ -1,14 +1,12 @@
-//! What a client must know about the code that holds a lease.
+//! What a client must know about the code that holds a lease: its handles, its `max_hold`, and how to
+//! treat it when the client closes.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::time::Duration;
 
 use super::LeaseState;
-
-/// No caller has the lease yet.
-const UNDELIVERED: usize = 0;
-/// The client was closed before a caller had the lease.
-const WITHHELD: usize = 1;
+use crate::options::HANDOFF_TTL;
+use crate::sys::BootTime;
 
 /// What happens to a lease when its client begins to close. By default, the client only waits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,80 +27,177 @@ pub(crate) struct Callback {
     pub(crate) store_url: Option<Arc<str>>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delivery {
+    /// No caller has the lease yet.
+    Pending,
+    /// The client was closed before a caller had the lease.
+    Withheld,
+    /// A caller of the client with this id has it.
+    To(usize),
+}
+
 /// The holder of a lease, as far as the client knows it.
-#[derive(Default)]
-pub(crate) struct Holder {
-    /// The id of the client that delivered the lease, or one of the constants above.
-    client: AtomicUsize,
+pub(super) struct Holder {
+    /// The number of unreleased handles. Reentrancy makes it exceed one.
+    handles: u32,
+    /// Whether reentrancy and local hand-offs are forbidden.
+    sealed: bool,
+    max_hold: Option<Duration>,
+    delivery: Delivery,
     /// Whether the acquires of the holder cannot be told from those of other code.
-    anonymous: AtomicBool,
-    listens: AtomicBool,
-    pub(crate) on_close: OnceLock<OnClose>,
-    pub(crate) callback: OnceLock<Callback>,
-    /// Keeps the lock after the holder was told of a loss; see [`Watchdog::lose_but_keep`].
-    ///
-    /// [`Watchdog::lose_but_keep`]: super::renew::Watchdog::lose_but_keep
-    pub(crate) keeper: OnceLock<Arc<LeaseState>>,
-    is_keeper: bool,
+    anonymous: bool,
+    /// Whether the holder listens for release requests.
+    listens: bool,
+    on_close: Option<OnClose>,
+    callback: Option<Callback>,
 }
 
 impl Holder {
-    /// Returns the holder of this lease's keeper.
-    pub(super) fn for_keeper(&self) -> Self {
+    pub(super) fn new(max_hold: Option<Duration>) -> Self {
         Self {
-            client: AtomicUsize::new(self.client.load(Ordering::Acquire)),
-            anonymous: AtomicBool::new(self.is_anonymous()),
-            callback: self.callback.clone(),
-            is_keeper: true,
-            ..Self::default()
+            handles: 1,
+            sealed: false,
+            max_hold,
+            delivery: Delivery::Pending,
+            anonymous: false,
+            listens: false,
+            on_close: None,
+            callback: None,
         }
     }
 
-    pub(super) fn is_keeper(&self) -> bool {
-        self.is_keeper
+    /// Sets the delivery unless it is decided already, and returns the one that holds.
+    fn settle(&mut self, delivery: Delivery) -> Delivery {
+        if self.delivery == Delivery::Pending {
+            self.delivery = delivery;
+        }
+        self.delivery
+    }
+}
+
+impl LeaseState {
+    /// Adds a reentrant handle. Returns false if the lease has ended or is sealed.
+    pub(crate) fn enter(&self) -> bool {
+        if !self.is_held() {
+            return false;
+        }
+        let holder = &mut self.details().holder;
+        let may_enter = (1..u32::MAX).contains(&holder.handles) && !holder.sealed;
+        holder.handles += u32::from(may_enter);
+        may_enter
+    }
+
+    /// Removes a handle, and returns whether it was the last.
+    pub(crate) fn leave(&self) -> bool {
+        let mut details = self.details();
+        let was_last = details.holder.handles == 1;
+        details.holder.handles = details.holder.handles.saturating_sub(1);
+        drop(details);
+        self.wake_waiters();
+        was_last
+    }
+
+    pub(crate) fn has_one_handle(&self) -> bool {
+        self.details().holder.handles == 1
+    }
+
+    /// Forbids further handles. Returns false unless there is exactly one.
+    pub(crate) fn seal(&self) -> bool {
+        let holder = &mut self.details().holder;
+        holder.sealed |= holder.handles == 1;
+        holder.handles == 1
+    }
+
+    /// Allows further handles again. It must not be called on a cohort's lease, whose reserved
+    /// tokens are valid only for the original grant.
+    pub(crate) fn unseal(&self) {
+        self.details().holder.sealed = false;
+    }
+
+    /// Restarts the `max_hold` timer.
+    pub(crate) fn touch(&self) {
+        let max_hold = self.details().holder.max_hold;
+        if let Some(limit) = max_hold.filter(|_| self.is_held()) {
+            self.set_hold_deadline(self.env.now() + limit);
+        }
+    }
+
+    /// Starts a local hand-off after the last handle was released. The lease ends after
+    /// [`HANDOFF_TTL`] unless the next holder [accepts](Self::accept_handoff) it. Returns false if
+    /// the lease has ended at `now` or is sealed.
+    pub(crate) fn begin_handoff(&self, now: BootTime) -> bool {
+        // It wakes no task, because the caller holds its cohort's mutex.
+        if self.recorded_loss().is_some() || now >= self.deadline() {
+            return false;
+        }
+        let holder = &mut self.details().holder;
+        if holder.handles > 0 || holder.sealed {
+            return false;
+        }
+        holder.handles = 1;
+        holder.delivery = Delivery::Pending;
+        self.set_hold_deadline(now + HANDOFF_TTL);
+        true
+    }
+
+    /// Accepts a local hand-off, and applies the new holder's `max_hold`. Returns false if it is
+    /// too late. The time limit stops a future that is no longer polled from blocking other
+    /// waiters.
+    pub(crate) fn accept_handoff(&self, max_hold: Option<Duration>) -> bool {
+        if !self.is_held() {
+            return false;
+        }
+        self.details().holder.max_hold = max_hold;
+        self.set_hold_deadline(max_hold.map_or(BootTime::NEVER, |limit| self.env.now() + limit));
+        // The watchdog may have marked the lease as lost since the check above.
+        self.recorded_loss().is_none()
     }
 
     /// Records that a caller of `client` gets the lease. Returns false if it was withheld.
     pub(crate) fn deliver(&self, client: usize) -> bool {
-        self.settle(client) != WITHHELD
-    }
-
-    /// Records that the lease passes to another caller, who does not have it yet.
-    pub(super) fn hand_off(&self) {
-        self.client.store(UNDELIVERED, Ordering::Release);
+        self.details().holder.settle(Delivery::To(client)) != Delivery::Withheld
     }
 
     /// Keeps the lease from being delivered. Returns false if a caller has it already.
     pub(crate) fn withhold(&self) -> bool {
-        self.settle(WITHHELD) == WITHHELD
-    }
-
-    /// Sets the client unless it is set already, and returns the value that holds.
-    fn settle(&self, client: usize) -> usize {
-        let previous =
-            self.client.compare_exchange(UNDELIVERED, client, Ordering::AcqRel, Ordering::Acquire);
-        previous.err().unwrap_or(client)
+        self.details().holder.settle(Delivery::Withheld) == Delivery::Withheld
     }
 
     /// Returns whether a caller of one of `clients` has the lease.
     pub(crate) fn belongs_to(&self, clients: &[usize]) -> bool {
-        clients.contains(&self.client.load(Ordering::Acquire))
+        matches!(self.details().holder.delivery, Delivery::To(client) if clients.contains(&client))
     }
 
     pub(crate) fn is_anonymous(&self) -> bool {
-        self.anonymous.load(Ordering::Acquire)
+        self.details().holder.anonymous
     }
 
     pub(crate) fn set_anonymous(&self, anonymous: bool) {
-        self.anonymous.store(anonymous, Ordering::Release);
+        self.details().holder.anonymous = anonymous;
     }
 
-    /// Returns whether the holder listens for release requests.
     pub(crate) fn listens(&self) -> bool {
-        self.listens.load(Ordering::Acquire)
+        self.details().holder.listens
     }
 
     pub(crate) fn set_listens(&self) {
-        self.listens.store(true, Ordering::Release);
+        self.details().holder.listens = true;
+    }
+
+    pub(crate) fn on_close(&self) -> Option<OnClose> {
+        self.details().holder.on_close
+    }
+
+    pub(crate) fn set_on_close(&self, action: OnClose) {
+        self.details().holder.on_close.get_or_insert(action);
+    }
+
+    pub(crate) fn callback(&self) -> Option<Callback> {
+        self.details().holder.callback.clone()
+    }
+
+    pub(crate) fn set_callback(&self, callback: Callback) {
+        self.details().holder.callback.get_or_insert(callback);
     }
 }

@@ -6,11 +6,13 @@ mod breaker;
 #[cfg(feature = "native")]
 mod global;
 mod holder;
+mod listeners;
 mod min_hold;
 mod reaper;
 mod renew;
 mod runtime;
 mod state;
+mod validity;
 mod verify;
 
 pub(crate) use attempts::{AttemptGuard, AttemptTracker};

@@ -59,14 +59,10 @@ impl Watchdog {
         let store = Arc::clone(store);
         let lease = Arc::new(LeaseState::new(id, env, store, lease_ref, grant, options));
         let renew_at = self.next_renewal(self.env.now(), options.ttl).min(grant.renew_by);
-        self.watch(&lease, renew_at);
+        let entry = Entry { lease: Arc::clone(&lease), renew_at: BootTime::NEVER };
+        lock(&self.schedule).insert(id, entry);
+        self.update(&lease, Some(renew_at));
         lease
-    }
-
-    fn watch(self: &Arc<Self>, lease: &Arc<LeaseState>, renew_at: BootTime) {
-        let entry = Entry { lease: Arc::clone(lease), renew_at: BootTime::NEVER };
-        lock(&self.schedule).insert(lease.id(), entry);
-        self.update(lease, Some(renew_at));
     }
 
     /// Stops watching a lease.
@@ -87,34 +83,14 @@ impl Watchdog {
     /// Reports a lease as lost. Returns false if it had ended already.
     pub(crate) fn lose(&self, lease: &LeaseState, reason: LostReason) -> bool {
         self.unregister(lease);
-        let lost = lease.lose(reason);
+        let lost = lease.mark_lost(reason);
+        lease.report_loss();
         if lost && reason != LostReason::Shutdown {
             let name = lease.lease_ref().name.clone();
             let fencing_token = lease.fencing_token();
             self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost"));
         }
         lost
-    }
-
-    /// Reports a lease as lost (`shutdown`), but leaves its lock held until the holder releases it.
-    ///
-    /// A *keeper* takes the lease's place here: a copy that no caller sees, and that is renewed and
-    /// expires as the lease would have.
-    pub(crate) fn lose_but_keep(self: &Arc<Self>, lease: &LeaseState) {
-        if lease.holder.is_keeper() || !lease.is_held() {
-            return;
-        }
-        let keeper = Arc::new(lease.new_keeper(self.next_id.fetch_add(1, Ordering::Relaxed)));
-        let now = self.env.now();
-        // Watched first, so that a concurrent `close` always finds one of the two.
-        self.watch(&keeper, now + keeper.deadline().since(now) / 3);
-        let is_first = lease.holder.keeper.set(Arc::clone(&keeper)).is_ok();
-        self.lose(lease, LostReason::Shutdown);
-        let was_released = !lease.is_marked();
-        if !is_first || was_released {
-            keeper.end();
-            self.unregister(&keeper);
-        }
     }
 
     /// Reports a lease that the store no longer has. A session store still needs its release, because
@@ -157,9 +133,9 @@ impl Watchdog {
     }
 
     /// Releases a lost lease in the background. A lease that its holder is releasing is skipped,
-    /// because the holder would find it gone and report a loss. So is a lease that has a keeper.
+    /// because the holder would find it gone and report a loss.
     pub(crate) fn release_in_background(&self, lease: &LeaseState) {
-        if lease.is_marked() && lease.holder.keeper.get().is_none() {
+        if lease.is_abandoned() {
             self.reaper.release(lease);
         }
     }
@@ -217,7 +193,7 @@ impl Watchdog {
     }
 
     fn expire(self: &Arc<Self>, lease: &LeaseState) {
-        if self.env.now() < lease.deadline() && !lease.is_marked() {
+        if self.env.now() < lease.deadline() && !lease.is_abandoned() {
             // A local hand-off has just given it a new deadline.
             return self.reschedule(lease);
         }
@@ -304,13 +280,12 @@ impl Watchdog {
                     now + (lease.ttl() / 12).min((remaining / 4).max(MIN_DELAY))
                 }
             };
-            match lease.lost_reason() {
+            if lease.is_held_or_kept() {
+                self.update(lease, Some(renew_at));
+            } else {
                 // The renewal may have extended a lease that its holder has given up.
-                Some(reason) => {
-                    self.lose(lease, reason);
-                    self.release_in_background(lease);
-                }
-                None => self.update(lease, Some(renew_at)),
+                self.lose(lease, lease.expiry_reason());
+                self.release_in_background(lease);
             }
         }
         // Last, because a loss listener may be slow.

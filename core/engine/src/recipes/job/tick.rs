@@ -50,11 +50,10 @@ impl Tick {
     ) -> Self {
         lease.set_callback("job");
         let state = Arc::clone(lease.state());
-        let runtime = Arc::clone(lease.runtime());
         // Every language already stops a function whose lease is lost.
         kv_client.runtime.env.spawn(Box::pin(async move {
             if run_unless(state.finished(), cancelled.cancelled()).await.is_ok() {
-                runtime.watchdog.lose_but_keep(&state);
+                state.lose_but_keep();
             }
         }));
         let name = lease.name().clone();
