@@ -14,6 +14,7 @@ pub use crate::runtime::default_env;
 #[cfg(not(feature = "native"))]
 pub use crate::runtime::set_default_env;
 pub use crate::store::availability::record_if_reply;
+pub use crate::store::batch::{isolate_failures, join_parts};
 pub use crate::store::client_record::ClientRecord;
 pub use crate::store::credentials::read_password_file;
 pub use crate::store::diagnosis::parse_version;

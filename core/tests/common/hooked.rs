@@ -104,7 +104,7 @@ impl<H: Hooks> QueueBackend for Hooked<H> {
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> Response<'a, Vec<HeartbeatResponse>> {
+    ) -> Response<'a, Vec<leasehold::Result<HeartbeatResponse>>> {
         self.send(Request::Heartbeat, move || self.store.heartbeat(heartbeats))
     }
 

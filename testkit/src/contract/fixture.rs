@@ -197,7 +197,7 @@ impl<'r> Fixture<'r> {
     /// Sends one heartbeat for `waiters`, which wait for the same lock.
     pub fn heartbeat(&self, waiters: &[AcquireRequest]) -> HeartbeatResponse {
         let heartbeat = Heartbeat { name: waiters[0].name.clone(), waiters: waiters.to_vec() };
-        single(expect_ok(self.run(self.store(ClientId::First).heartbeat(&[heartbeat]))))
+        expect_ok(single(expect_ok(self.run(self.store(ClientId::First).heartbeat(&[heartbeat])))))
     }
 
     /// Renews the lease of `request` with the request's ttl.

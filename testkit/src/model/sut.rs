@@ -162,8 +162,10 @@ pub(super) fn heartbeat(name: usize, attempts: &[usize], waiter_ttl: Duration) -
 }
 
 /// Returns the outcome of one heartbeat. The order of its attempts is not specified.
-pub(super) fn heartbeat_outcome(responses: leasehold::Result<Vec<HeartbeatResponse>>) -> Outcome {
-    match responses.map(|mut responses| responses.remove(0)) {
+pub(super) fn heartbeat_outcome(
+    responses: leasehold::Result<Vec<leasehold::Result<HeartbeatResponse>>>,
+) -> Outcome {
+    match responses.and_then(|mut responses| responses.remove(0)) {
         Ok(mut response) => {
             response.repeat.sort();
             Outcome::Heartbeat(response)

@@ -225,7 +225,13 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
             return smallvec![ReleaseStatus::Pending; leases.len()];
         }
     };
-    guards.iter_mut().for_each(ReleaseGuard::disarm);
+    let mut statuses: PerLease<_> = smallvec![ReleaseStatus::Pending; leases.len()];
+    for (index, response) in responses.iter().enumerate().take(leases.len()) {
+        if *response != ReleaseResponse::Failed {
+            guards[index].disarm();
+            statuses[index] = ReleaseStatus::Released;
+        }
+    }
 
     // A lease past its deadline may have expired while the release was in flight.
     let now = env.now();
@@ -234,7 +240,6 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
             && now < guards[*index].state.deadline()
     };
     let lost: Vec<usize> = (0..leases.len()).filter(was_lost).collect();
-    let mut statuses = smallvec![ReleaseStatus::Released; leases.len()];
     if lost.is_empty() {
         return statuses;
     }

@@ -4,6 +4,7 @@
 //! etcd and ZooKeeper order waiters by creation and keep locks alive through a [`session`].
 
 pub(crate) mod availability;
+pub(crate) mod batch;
 pub(crate) mod capabilities;
 pub(crate) mod client_record;
 pub(crate) mod credentials;
@@ -61,6 +62,9 @@ use crate::{LostReason, Name, Result};
 /// * an attempt holds a lock at most once, for one uninterrupted lease;
 /// * the fencing tokens of a lock strictly increase;
 /// * a lease is kept at least until the deadline that the store reported.
+///
+/// The leases of a batch are renewed and released independently. An error that concerns only some of
+/// them is the response `Failed` for those.
 ///
 /// If a returned future is dropped or fails, the request may still take effect. The caller then
 /// releases the attempt with `in_doubt`.

@@ -319,6 +319,8 @@ pub enum ReleaseResponse {
     Dequeued,
     /// The attempt neither held the lock nor waited for it.
     NotHeld,
+    /// The store could not release this lease, but a retry may succeed.
+    Failed,
 }
 
 /// A request to change a semaphore's capacity.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::{try_join, try_join_all};
+use futures_util::future::{join, join_all};
 
 use crate::Result;
+use crate::store::batch::isolate_failures;
 use crate::store::{LeaseRef, ReleaseResponse, Store, TransferRequest};
 use crate::sys::{AttemptId, BootTime, Env};
 
@@ -37,11 +38,13 @@ pub(crate) async fn release_or_keep(
         }
     };
     let released: Vec<_> = released.into_iter().map(|(lease, _)| lease.clone()).collect();
-    let (kept, released) =
-        try_join(try_join_all(kept.into_iter().map(keep)), store.release(&released, in_doubt))
-            .await?;
+    let release = store.release(&released, in_doubt);
+    let (kept, responses) = join(join_all(kept.into_iter().map(keep)), release).await;
     let mut kept = kept.into_iter();
-    let mut released = released.into_iter();
+    let mut released = (0..released.len()).map(|index| match &responses {
+        Ok(responses) => Ok(responses[index]),
+        Err(error) => Err(error.clone()),
+    });
     let next = |until: &BootTime| if now < *until { kept.next() } else { released.next() };
-    Ok(keep_until.iter().filter_map(next).collect())
+    isolate_failures(env, leases, keep_until.iter().filter_map(next), ReleaseResponse::Failed)
 }

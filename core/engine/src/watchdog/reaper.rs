@@ -13,9 +13,9 @@ use tokio::sync::{Notify, mpsc};
 use super::{LeaseState, release_or_keep};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Backoff, timeout_at};
-use crate::store::{LeaseRef, Store};
+use crate::store::{LeaseRef, ReleaseResponse, Store};
 use crate::sys::{BootTime, Env};
-use crate::{ErrorKind, Name};
+use crate::{Error, ErrorKind, Name};
 
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(50);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -243,27 +243,42 @@ async fn release_batch(shared: &Shared, jobs: Vec<Job>) {
     } else {
         BootTime::NEVER
     };
-    let leases: Vec<LeaseRef> = jobs.iter().map(|job| job.lease.clone()).collect();
-    let keep_until: Vec<_> = jobs.iter().map(|job| job.keep_until).collect();
+    let mut leases: Vec<LeaseRef> = jobs.iter().map(|job| job.lease.clone()).collect();
+    let mut keep_until: Vec<_> = jobs.iter().map(|job| job.keep_until).collect();
     let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY);
     let error = loop {
         let release = release_or_keep(&**store, env, &leases, &keep_until, *in_doubt);
         let response = timeout_at(env, env.now() + REQUEST_TIMEOUT, release).await;
-        let response = response.unwrap_or_else(|| Err(crate::Error::no_response()));
+        let response = response.unwrap_or_else(|| Err(Error::no_response()));
         if response.is_ok() && !granted {
             // The cancelled attempt may have left its request unanswered, which looks like an outage.
             store.availability().record_response(true);
         }
         shared.mark_tried(keys.drain(..));
-        let Err(error) = response else { return };
-        // A permission error may be temporary. A rejected attempt most likely left nothing behind.
-        let retry =
-            error.kind().is_retryable() || (error.kind() == ErrorKind::StoreFailed && *granted);
-        if !retry || env.now() >= expiry {
-            break error;
+        match response {
+            Ok(responses) => {
+                let tried = leases.into_iter().zip(keep_until).zip(responses);
+                let failed = tried.filter(|(_, response)| *response == ReleaseResponse::Failed);
+                (leases, keep_until) = failed.map(|(job, _)| job).unzip();
+                if leases.is_empty() {
+                    return;
+                }
+                if env.now() >= expiry {
+                    break Error::no_response();
+                }
+            }
+            Err(error) if env.now() >= expiry || !may_succeed_later(&error, *granted) => {
+                break error;
+            }
+            Err(_) => {}
         }
         env.sleep_until(backoff.next(env)).await;
     };
     let leases = leases.len();
     env.log(move || tracing::warn!(%error, leases, "release failed; the leases will expire"));
+}
+
+/// A permission error may be temporary. A rejected attempt most likely left nothing behind.
+fn may_succeed_later(error: &Error, granted: bool) -> bool {
+    error.kind().is_retryable() || (error.kind() == ErrorKind::StoreFailed && granted)
 }

@@ -175,7 +175,8 @@ impl Pool {
             return Err(Error::closed());
         }
         let generation = state.generation.max(self.responsive.load(Ordering::Relaxed));
-        if self.endpoint(generation) != self.endpoint(state.generation) {
+        // Even with one endpoint, whose name may lead to another server now.
+        if generation != state.generation {
             abandon(state.connection.take());
         }
         state.generation = generation;

@@ -1,232 +1,195 @@
-//! Renews and releases leases.
+//! Renews leases, and moves their keys to other sessions.
+//!
+//! A key moves if its lease's ttl was extended, or if its session predates an election. A request that
+//! moves it may fail, or arrive late. Until the move is seen, the key can therefore be on the new or
+//! on an earlier session, and a renewal refreshes all of them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use etcd_client::{
     Compare, CompareOp, GetOptions, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse,
 };
-use futures_util::future::{join_all, try_join, try_join_all};
-use leasehold_engine::raw::sys::lock;
-use leasehold_engine::raw::{AttemptId, LeaseRef, ReleaseResponse, RenewResponse};
-use leasehold_engine::{LostReason, Result};
+use futures_util::future::{join, join_all};
+use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::{BootTime, LeaseRef, RenewResponse, isolate_failures, join_parts};
+use leasehold_engine::{Error, LostReason, Result};
 
 use super::attempts::Attempt;
-use super::connection::send_txn;
-use super::error::if_lease_exists;
 use super::keys::reads;
+use super::session::Session;
 use super::store::{EtcdStore, MAX_LOCKS_PER_TXN};
 
+/// Moves after an election delay a renewal by at most this, or by a tenth of its ttl. Later renewals
+/// complete them.
+const MAX_MOVE_DELAY: Duration = Duration::from_secs(1);
+
+/// A lease whose key still exists.
+struct Found<'a> {
+    lease: &'a LeaseRef,
+    /// As it was before the key was read.
+    attempt: &'a Attempt,
+    key: &'a KeyValue,
+}
+
 impl EtcdStore {
-    /// Renews leases. If that reveals an election, it also moves them to new sessions at once.
     pub(super) async fn renew_all(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
-        let responses = self.renew_once(leases).await?;
-        let must_move = |(lease, response): (&LeaseRef, &RenewResponse)| {
-            let attempt = self.attempts.get(lease.attempt_id);
-            matches!(response, RenewResponse::Renewed { .. })
-                && attempt.is_some_and(|attempt| attempt.session.has_outlived_leader())
-        };
-        if leases.iter().zip(&responses).any(must_move) {
-            return self.renew_once(leases).await;
-        }
-        Ok(responses)
-    }
+        let sent = self.env.now();
+        let granted =
+            |lease: &LeaseRef| self.attempts.get(lease.attempt_id).filter(|it| it.granted);
+        let attempts: Vec<_> = leases.iter().map(granted).collect();
+        let sessions = attempts.iter().flatten().flat_map(Attempt::sessions);
+        let sessions: BTreeMap<_, _> = sessions.map(|session| (session.id, session)).collect();
+        let refreshes = join_all(sessions.values().map(|it| self.refresh(&self.renewals, it)));
+        // A keep-alive alone proves nothing, because a key can be deleted while its session lives on.
+        let chunks = || leases.chunks(MAX_LOCKS_PER_TXN).zip(attempts.chunks(MAX_LOCKS_PER_TXN));
+        let keys = join_all(chunks().map(|(_, attempts)| self.read_keys(attempts)));
+        let (refreshes, keys) = join(refreshes, keys).await;
+        let mut error = refreshes.into_iter().find_map(Result::err);
 
-    /// Refreshes the sessions, and checks that each key still exists. A keep-alive alone proves
-    /// nothing, because a key can be deleted while its session lives on.
-    async fn renew_once(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
-        for lease in leases {
-            self.fit_session(lease).await?;
-        }
-        let attempts =
-            leases.iter().filter_map(|it| Some((it.attempt_id, self.attempts.get(it.attempt_id)?)));
-        let attempts: Vec<_> = attempts.filter(|(_, attempt)| attempt.granted).collect();
-        let sessions: BTreeMap<_, _> =
-            attempts.iter().map(|(_, it)| (it.session.id, &*it.session)).collect();
-        let refreshes =
-            try_join_all(sessions.values().map(|session| self.refresh(&self.renewals, session)));
-        let keys =
-            try_join_all(attempts.chunks(MAX_LOCKS_PER_TXN).map(|chunk| self.read_keys(chunk)));
-        let (alive, keys) = try_join(refreshes, keys).await?;
-        let alive: BTreeMap<_, _> = sessions.into_keys().zip(alive).collect();
-        let checks = attempts.iter().zip(keys.into_iter().flatten()).map(|((id, attempt), key)| {
-            let session_alive = alive[&attempt.session.id];
-            async move { (id.to_hex(), self.check(*id, attempt, session_alive, key).await) }
-        });
-        let responses: BTreeMap<_, _> = join_all(checks).await.into_iter().collect();
-        let response = |lease: &LeaseRef| responses.get(&lease.attempt_id.to_hex()).copied();
-        Ok(leases
-            .iter()
-            .map(|it| response(it).unwrap_or(RenewResponse::Lost(LostReason::Revoked)))
-            .collect())
-    }
-
-    /// Chooses another session for a lease whose ttl was extended, or whose session predates an
-    /// election.
-    ///
-    /// The choice is never undone. A request that moves the key may arrive late, so every later
-    /// renewal must complete the move.
-    async fn fit_session(&self, lease: &LeaseRef) -> Result<()> {
-        let is_unfit = |Attempt { session, .. }: &Attempt| {
-            session.ttl < lease.ttl + lease.lock_delay || session.has_outlived_leader()
-        };
-        let Some(attempt) = self.attempts.get(lease.attempt_id).filter(is_unfit) else {
-            return Ok(());
-        };
-        // The holder's deadline may follow from an earlier and longer ttl.
-        let ttl = lease.ttl.max(attempt.session.ttl.saturating_sub(lease.lock_delay));
-        let longest = LeaseRef { ttl, ..lease.clone() };
-        let session = self.session_for(&longest, attempt.session.shared).await?;
-        self.attempts.update(lease.attempt_id, |attempt| {
-            if is_unfit(attempt) {
-                attempt.session = session;
+        let mut found = Vec::new();
+        for ((leases, attempts), keys) in chunks().zip(&keys) {
+            for ((lease, attempt), key) in leases.iter().zip(attempts).zip(keys.iter().flatten()) {
+                let both = attempt.as_ref().zip(key.as_ref());
+                found.extend(both.map(|(attempt, key)| Found { lease, attempt, key }));
             }
+        }
+        if error.is_none() {
+            error = self.move_in_time(&found, sent).await.err();
+        }
+
+        let error = error.unwrap_or_else(Error::no_response);
+        let parts = chunks().zip(&keys).map(|((leases, attempts), keys)| {
+            let respond = |keys: &Vec<Option<KeyValue>>| {
+                let results =
+                    leases.iter().zip(attempts).zip(keys).map(|((lease, attempt), key)| {
+                        let response = self.response(lease, attempt.as_ref(), key.is_some(), sent);
+                        response.ok_or_else(|| error.clone())
+                    });
+                isolate_failures(&self.env, leases, results, RenewResponse::Failed)
+            };
+            (leases.len(), keys.as_ref().map_err(Error::clone).and_then(respond))
         });
+        join_parts(&self.env, leases, parts, RenewResponse::Failed)
+    }
+
+    /// Returns the key of each attempt, unless it was deleted since its grant.
+    async fn read_keys(&self, attempts: &[Option<Attempt>]) -> Result<Vec<Option<KeyValue>>> {
+        let keys_only = || Some(GetOptions::new().with_keys_only());
+        let gets = attempts.iter().flatten().map(|it| TxnOp::get(it.key.clone(), keys_only()));
+        let gets: Vec<_> = gets.collect();
+        if gets.is_empty() {
+            return Ok(vec![None; attempts.len()]);
+        }
+        let response = self.renewals.txn(&Txn::new().and_then(gets)).await?;
+        let mut keys = reads(&response);
+        let own_key = |attempt: &Option<Attempt>| {
+            let revision = attempt.as_ref()?.create_revision;
+            keys.next()?.pop().filter(|key| Some(key.create_revision()) == revision)
+        };
+        Ok(attempts.iter().map(own_key).collect())
+    }
+
+    /// Returns `None` if the renewal has failed.
+    fn response(
+        &self,
+        lease: &LeaseRef,
+        attempt: Option<&Attempt>,
+        has_key: bool,
+        sent: BootTime,
+    ) -> Option<RenewResponse> {
+        let Some(attempt) = attempt else { return Some(RenewResponse::Lost(LostReason::Revoked)) };
+        if attempt.session.has_ended() || (!has_key && attempt.sessions().any(|it| it.has_ended()))
+        {
+            return Some(RenewResponse::Lost(LostReason::SessionExpired));
+        }
+        if !has_key {
+            return Some(RenewResponse::Lost(LostReason::Revoked));
+        }
+        let mut granted_ttl = None;
+        self.attempts.update(lease.attempt_id, |attempt| granted_ttl = attempt.renew(sent));
+        let granted_ttl = granted_ttl.filter(|ttl| *ttl >= lease.ttl + lease.lock_delay)?;
+        Some(RenewResponse::Renewed { granted_ttl })
+    }
+
+    /// Moves keys, but gives up after a short time unless a lease needs that for its ttl.
+    async fn move_in_time(&self, found: &[Found<'_>], sent: BootTime) -> Result<()> {
+        let time_limit = |Found { lease, attempt, .. }: &Found<'_>| {
+            let is_extension = attempt.sessions().any(|it| it.ttl < lease.ttl + lease.lock_delay);
+            let delay = MAX_MOVE_DELAY.min(lease.ttl / 10);
+            if is_extension { BootTime::NEVER } else { self.env.now() + delay }
+        };
+        let moving: Vec<_> = found.iter().filter(|it| it.must_move()).collect();
+        let Some(deadline) = moving.iter().map(|it| time_limit(it)).min() else { return Ok(()) };
+        let moves = async {
+            for chunk in moving.chunks(MAX_LOCKS_PER_TXN) {
+                // A client's moves would otherwise reach etcd all at once, and delay its renewals.
+                let _turn = self.moves.lock().await;
+                self.move_keys(chunk, sent).await?;
+            }
+            Ok(())
+        };
+        timeout_at(&self.env, deadline, moves).await.unwrap_or(Ok(()))
+    }
+
+    /// Moves keys in one transaction. Each move takes effect only if its key is as it was read.
+    async fn move_keys(&self, keys: &[&Found<'_>], sent: BootTime) -> Result<()> {
+        let mut moves = Vec::new();
+        for found in keys {
+            moves.extend(self.choose_session(found, sent).await?.map(|session| (found, session)));
+        }
+        let put = |(Found { key, .. }, session): &(&&Found<'_>, Arc<Session>)| {
+            let unchanged = Compare::mod_revision(key.key(), CompareOp::Equal, key.mod_revision());
+            let options = PutOptions::new().with_ignore_value().with_lease(session.id);
+            let put = TxnOp::put(key.key(), "", Some(options));
+            TxnOp::txn(Txn::new().when([unchanged]).and_then([put]))
+        };
+        let txn = Txn::new().and_then(moves.iter().map(put).collect::<Vec<_>>());
+        let responses = self.renewals.txn(&txn).await?.op_responses();
+        for ((found, session), response) in moves.iter().zip(responses) {
+            if matches!(response, TxnOpResponse::Txn(it) if it.succeeded()) {
+                self.attempts.update(found.lease.attempt_id, |attempt| attempt.moved_to(session));
+            }
+        }
         Ok(())
     }
 
-    async fn read_keys(&self, attempts: &[(AttemptId, Attempt)]) -> Result<Vec<Option<KeyValue>>> {
-        let get = |(_, it): &(_, Attempt)| {
-            TxnOp::get(it.key.clone(), Some(GetOptions::new().with_keys_only()))
-        };
-        let txn = Txn::new().and_then(attempts.iter().map(get).collect::<Vec<_>>());
-        Ok(reads(&self.renewals.txn(&txn).await?).map(|mut keys| keys.pop()).collect())
-    }
-
-    async fn check(
+    /// Returns the session to move a key to, or `None` if a concurrent renewal is ahead of this one.
+    async fn choose_session(
         &self,
-        id: AttemptId,
-        attempt: &Attempt,
-        session_alive: bool,
-        key: Option<KeyValue>,
-    ) -> RenewResponse {
-        if !session_alive {
-            return RenewResponse::Lost(LostReason::SessionExpired);
-        }
-        let Some(key) = key.filter(|key| Some(key.create_revision()) == attempt.create_revision)
-        else {
-            return RenewResponse::Lost(LostReason::Revoked);
-        };
-        let session = &attempt.session;
-        if key.lease() != session.id {
-            let unchanged = Compare::mod_revision(key.key(), CompareOp::Equal, key.mod_revision());
-            let options = PutOptions::new().with_ignore_value().with_lease(session.id);
-            let txn =
-                Txn::new().when([unchanged]).and_then([TxnOp::put(key.key(), "", Some(options))]);
-            if !self.renewals.txn(&txn).await.is_ok_and(|response| response.succeeded()) {
-                return RenewResponse::Failed;
+        found: &Found<'_>,
+        sent: BootTime,
+    ) -> Result<Option<Arc<Session>>> {
+        let Found { lease, attempt, .. } = found;
+        let mut session = Arc::clone(&attempt.session);
+        if !found.has_fit_session() {
+            // The holder's deadline may follow from an earlier and longer ttl.
+            let ttl = lease.ttl.max(session.ttl.saturating_sub(lease.lock_delay));
+            session =
+                self.session_for(&LeaseRef { ttl, ..(*lease).clone() }, session.shared).await?;
+            if session.refreshed_at() < sent {
+                self.refresh(&self.renewals, &session).await?;
             }
         }
-        // A concurrent extension may be moving the key to a session that this call did not refresh.
-        match self.attempts.get(id) {
-            Some(current) if !Arc::ptr_eq(&current.session, session) => RenewResponse::Failed,
-            _ => RenewResponse::Renewed { granted_ttl: session.ttl },
-        }
-    }
-
-    /// Deletes the keys of `leases`, and forgets their attempts.
-    pub(super) async fn delete_keys(&self, leases: &[LeaseRef]) -> Result<Vec<ReleaseResponse>> {
-        let chunks = leases.chunks(MAX_LOCKS_PER_TXN).map(|leases| self.delete_chunk(leases));
-        let results: Result<Vec<_>> = join_all(chunks).await.into_iter().collect();
-        Ok(results?.concat())
-    }
-
-    async fn delete_chunk(&self, leases: &[LeaseRef]) -> Result<Vec<ReleaseResponse>> {
-        let attempts = leases.iter().enumerate().filter_map(|(index, lease)| {
-            Some((index, lease.attempt_id, self.attempts.get(lease.attempt_id)?))
+        let mut is_chosen = false;
+        self.attempts.update(lease.attempt_id, |current| {
+            is_chosen = Arc::ptr_eq(&current.session, &attempt.session)
+                && current.begin_move(&session, sent);
         });
-        let attempts: Vec<_> = attempts.collect();
-        let written: Vec<_> =
-            attempts.iter().filter(|(.., attempt)| attempt.may_have_key()).collect();
-        let mut responses = vec![ReleaseResponse::NotHeld; leases.len()];
-        match self.send_deletes(&written).await {
-            Ok(deleted) => {
-                for (_, id, attempt) in attempts.iter().filter(|(.., it)| it.puts_in_doubt == 0) {
-                    // Two concurrent releases must not both give the id back.
-                    if let Some(key_id) = self.attempts.remove(*id).and(attempt.key_id) {
-                        lock(&self.key_ids).give_back(key_id);
-                    }
-                }
-                for ((index, _, attempt), _) in
-                    written.iter().zip(deleted).filter(|(_, deleted)| *deleted)
-                {
-                    responses[*index] = if attempt.granted {
-                        ReleaseResponse::Released
-                    } else {
-                        ReleaseResponse::Dequeued
-                    };
-                }
-            }
-            Err(error) => {
-                // Sessions that are never refreshed again take their keys with them.
-                let mut sessions = written.iter().flat_map(|(.., it)| [&it.origin, &it.session]);
-                if !sessions.clone().all(|session| session.expires_at() < self.env.now()) {
-                    return Err(error);
-                }
-                sessions.by_ref().for_each(|session| self.end_session(session));
-            }
-        }
-        attempts.iter().for_each(|(_, id, attempt)| self.forget(*id, attempt));
-        Ok(responses)
-    }
-
-    /// Returns for each attempt whether its key existed, or may have been deleted by an earlier try.
-    async fn send_deletes(&self, attempts: &[&(usize, AttemptId, Attempt)]) -> Result<Vec<bool>> {
-        if attempts.is_empty() {
-            return Ok(Vec::new());
-        }
-        let in_doubt = attempts.iter().filter(|(.., attempt)| attempt.puts_in_doubt > 0);
-        try_join_all(in_doubt.map(|(_, id, attempt)| self.put_tombstone(*id, attempt))).await?;
-        let txn =
-            Txn::new().and_then(attempts.iter().map(|(.., it)| delete(it)).collect::<Vec<_>>());
-        let tries = AtomicU32::new(0);
-        let send = |client| {
-            tries.fetch_add(1, Ordering::Relaxed);
-            send_txn(client, txn.clone())
-        };
-        let responses = self.requests.call(send).await?.op_responses();
-        let resent = tries.into_inner() > 1;
-        let existed = |response: &TxnOpResponse| match response {
-            TxnOpResponse::Txn(it) if it.succeeded() => {
-                matches!(it.op_responses().first(), Some(TxnOpResponse::Delete(it)) if it.deleted() > 0)
-            }
-            _ => false,
-        };
-        Ok(responses.iter().map(|response| resent || existed(response)).collect())
-    }
-
-    /// Prevents a late request from creating the attempt's key.
-    ///
-    /// Such a request needs the attempt's session, so a tombstone on that session lasts exactly long
-    /// enough. The session is retired, so that tombstones cannot accumulate on it.
-    pub(super) async fn put_tombstone(&self, id: AttemptId, attempt: &Attempt) -> Result<()> {
-        attempt.origin.retire();
-        let put = TxnOp::put(
-            self.keys.tombstone(id),
-            "",
-            Some(PutOptions::new().with_lease(attempt.origin.id)),
-        );
-        let txn = Txn::new().and_then([put]);
-        let send = |client| async { if_lease_exists(send_txn(client, txn.clone()).await) };
-        self.requests.call(send).await.map(drop)
-    }
-
-    /// Forgets an attempt that has no key.
-    pub(super) fn forget(&self, id: AttemptId, attempt: &Attempt) {
-        self.attempts.remove(id);
-        if !attempt.session.shared {
-            self.revoke_in_background(attempt.session.id);
-        }
+        Ok(is_chosen.then_some(session))
     }
 }
 
-/// Deletes an attempt's keys. If it arrives late, it spares a later attempt's key of the same name.
-fn delete(attempt: &Attempt) -> TxnOp {
-    let key = || attempt.key.clone();
-    let is_own =
-        attempt.create_revision.map(|it| Compare::create_revision(key(), CompareOp::Equal, it));
-    let wait_key = Vec::from_iter(attempt.wait_key.clone().map(|key| TxnOp::delete(key, None)));
-    let both = [vec![TxnOp::delete(key(), None)], wait_key.clone()].concat();
-    TxnOp::txn(Txn::new().when(Vec::from_iter(is_own)).and_then(both).or_else(wait_key))
+impl Found<'_> {
+    fn has_fit_session(&self) -> bool {
+        let session = &self.attempt.session;
+        session.ttl >= self.lease.ttl + self.lease.lock_delay && !session.has_outlived_leader()
+    }
+
+    /// A key that an unanswered request has moved already is written again, which settles the move.
+    fn must_move(&self) -> bool {
+        !self.attempt.session.has_ended()
+            && (!self.has_fit_session() || !self.attempt.earlier_sessions.is_empty())
+    }
 }

@@ -64,12 +64,16 @@ impl Session {
         self.deadline(lease.lock_delay).before(lease.ttl * 2 / 3)
     }
 
-    fn refreshed_at(&self) -> BootTime {
+    pub(super) fn refreshed_at(&self) -> BootTime {
         BootTime::from_nanos(self.refreshed_at.load(Ordering::Acquire))
     }
 
     pub(super) fn has_outlived_leader(&self) -> bool {
         self.outlived_leader.load(Ordering::Acquire)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Acquire)
     }
 
     pub(super) fn retire(&self) {
@@ -150,7 +154,7 @@ impl EtcdStore {
     /// (`EtcdServer.LeaseRenew`). A linearizable read on the same member comes first. It shows that
     /// the member knows the current leader, and any later leader restarts all ttls.
     pub(super) async fn refresh(&self, pool: &Pool, session: &Session) -> Result<bool> {
-        if session.ended.load(Ordering::Acquire) {
+        if session.has_ended() {
             return Ok(false);
         }
         let sent = self.env.now();

@@ -32,6 +32,8 @@ pub(crate) struct EtcdStore {
     pub(super) requests: Arc<Pool>,
     pub(super) renewals: Pool,
     pub(super) sessions: SharedSessions,
+    /// Held while keys are moved to another session.
+    pub(super) moves: tokio::sync::Mutex<()>,
     pub(super) attempts: Attempts<Attempt>,
     pub(super) key_ids: Mutex<KeyIds>,
     pub(super) listing: Listing,
@@ -58,6 +60,7 @@ impl EtcdStore {
             renewals: requests.for_renewals(),
             requests: Arc::new(requests),
             sessions: SharedSessions::default(),
+            moves: tokio::sync::Mutex::default(),
             attempts: Attempts::default(),
             key_ids: Mutex::default(),
             listing: Listing::default(),

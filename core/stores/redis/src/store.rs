@@ -9,7 +9,7 @@ use leasehold_engine::raw::queue::{
 use leasehold_engine::raw::{
     AcquireRequest, BatchMode, BootTime, Env, InspectQuery, KvStore, LeaseRef, Listing, Page,
     RateLimitStore, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest,
-    WaitForGraph, issued_token,
+    WaitForGraph, isolate_failures, issued_token,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, Error, ErrorKind, FaultTolerance, Finding, ForceReleaseOptions,
@@ -203,7 +203,10 @@ impl RedisStore {
         Ok(responses)
     }
 
-    async fn heartbeat_batch(&self, heartbeats: &[Heartbeat]) -> Result<Vec<HeartbeatResponse>> {
+    async fn heartbeat_batch(
+        &self,
+        heartbeats: &[Heartbeat],
+    ) -> Result<Vec<Result<HeartbeatResponse>>> {
         let call = |heartbeat: &Heartbeat| {
             heartbeat.options().fold(self.invocation(&heartbeat.name), |call, (attempt, wait)| {
                 call.arg((
@@ -222,27 +225,8 @@ impl RedisStore {
         let response = |(heartbeat, reply)| {
             decode("heartbeat", reply, |it| codec::heartbeat_response(heartbeat, it, poll_interval))
         };
-        heartbeats.iter().zip(replies.values).map(response).collect()
+        Ok(heartbeats.iter().zip(replies.values).map(response).collect())
     }
-}
-
-/// Converts per-lease results. In a batch, an error concerns only its own lease.
-pub(super) fn renew_responses(
-    env: &Env,
-    leases: &[LeaseRef],
-    results: impl Iterator<Item = Result<Option<LostReason>>>,
-) -> Result<Vec<RenewResponse>> {
-    let responses = leases.iter().zip(results).map(|(lease, result)| match result {
-        Ok(None) => Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay }),
-        Ok(Some(reason)) => Ok(RenewResponse::Lost(reason)),
-        Err(error) if leases.len() == 1 => Err(error),
-        Err(error) => {
-            let name = lease.name.clone();
-            env.log(move || tracing::warn!(%name, %error, "renewal failed; retrying"));
-            Ok(RenewResponse::Failed)
-        }
-    });
-    responses.collect()
 }
 
 impl QueueBackend for RedisStore {
@@ -264,7 +248,7 @@ impl QueueBackend for RedisStore {
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+    ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         Box::pin(self.heartbeat_batch(heartbeats))
     }
 
@@ -290,11 +274,15 @@ impl QueueBackend for RedisStore {
                 "renewed" => Some(None),
                 reason => LostReason::ALL.iter().copied().find(|it| it.code() == reason).map(Some),
             };
-            let result = |reply| match decode("renew", reply, parse)? {
-                None => transport.ensure_acknowledged().map(|()| None),
-                lost => Ok(lost),
+            let result = |(lease, reply): (&LeaseRef, _)| match decode("renew", reply, parse)? {
+                Some(reason) => Ok(RenewResponse::Lost(reason)),
+                None => {
+                    transport.ensure_acknowledged()?;
+                    Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay })
+                }
             };
-            renew_responses(&self.env, leases, replies.values.into_iter().map(result))
+            let results = leases.iter().zip(replies.values).map(result);
+            isolate_failures(&self.env, leases, results, RenewResponse::Failed)
         })
     }
 
@@ -321,7 +309,8 @@ impl QueueBackend for RedisStore {
                 "not_held" => Some(ReleaseResponse::NotHeld),
                 _ => None,
             };
-            replies.values.into_iter().map(|reply| decode("release", reply, parse)).collect()
+            let results = replies.values.into_iter().map(|reply| decode("release", reply, parse));
+            isolate_failures(&self.env, leases, results, ReleaseResponse::Failed)
         })
     }
 

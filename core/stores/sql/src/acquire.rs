@@ -202,7 +202,7 @@ impl Database {
     pub(super) async fn heartbeat(
         &self,
         heartbeats: &[Heartbeat],
-    ) -> Result<Vec<HeartbeatResponse>> {
+    ) -> Result<Vec<Result<HeartbeatResponse>>> {
         if heartbeats.iter().all(|it| it.waiters.is_empty()) {
             return Ok(Vec::new());
         }
@@ -223,6 +223,6 @@ impl Database {
                 retry_after: rules::retry_delay(is_head, expires_in, heartbeat.interval()),
             }
         };
-        Ok(heartbeats.iter().map(response).collect())
+        Ok(heartbeats.iter().map(response).map(Ok).collect())
     }
 }

@@ -295,7 +295,7 @@ impl QueueBackend for SqlStore {
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+    ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         Box::pin(self.db.heartbeat(heartbeats))
     }
 
@@ -389,7 +389,7 @@ impl QueueBackend for SqlStore {
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         let ping = self.db.connector.sql.ping();
-        Box::pin(async { self.db.requests.read(Urgency::Normal, ping).await.map(drop) })
+        Box::pin(async { self.db.requests.read(Urgency::High, ping).await.map(drop) })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {

@@ -252,7 +252,7 @@ impl QueueBackend for SqliteStore {
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+    ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         Box::pin(async move {
             if let Some(listener) = self.inner.listener.get() {
                 // The socket may have been deleted.

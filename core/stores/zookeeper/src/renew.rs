@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use futures_util::future::{OptionFuture, join, try_join_all};
-use leasehold_engine::raw::{BootTime, LeaseRef, ReleaseResponse, RenewResponse};
+use futures_util::future::{OptionFuture, join, join_all};
+use leasehold_engine::raw::{BootTime, LeaseRef, ReleaseResponse, RenewResponse, isolate_failures};
 use leasehold_engine::{LostReason, Result};
 
 use super::attempts::Attempt;
@@ -17,25 +17,39 @@ impl ZooKeeperStore {
     /// nothing, because a node can be deleted while its session lives on.
     pub(super) async fn renew_all(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
         let sent = self.env.now();
-        let mut attempts = Vec::new();
+        let attempts: Vec<_> = leases.iter().map(|lease| self.renewable(lease)).collect();
         let mut sessions = BTreeMap::new();
-        for lease in leases {
-            let attempt = self.attempts.get(lease.attempt_id).filter(|attempt| attempt.granted);
-            if let Some(Attempt { session, auto_renew, .. }) = &attempt {
-                // A node cannot move to a longer session.
-                session.ensure_covers(lease, *auto_renew)?;
-                let entry = sessions.entry(Arc::as_ptr(session).addr());
-                let (_, until) = entry.or_insert((Arc::clone(session), BootTime::default()));
-                // After an outage, a renewed lease takes what it can get now, and renews again sooner.
-                if !auto_renew {
-                    *until = (*until).max(sent + lease.ttl + lease.lock_delay);
-                }
+        for (lease, attempt) in leases.iter().zip(&attempts) {
+            let Ok(Some(Attempt { session, auto_renew, .. })) = attempt else { continue };
+            let entry = sessions.entry(Arc::as_ptr(session).addr());
+            let (_, until) = entry.or_insert((Arc::clone(session), BootTime::default()));
+            // After an outage, a renewed lease takes what it can get now, and renews again sooner.
+            if !auto_renew {
+                *until = (*until).max(sent + lease.ttl + lease.lock_delay);
             }
-            attempts.push(attempt);
         }
         let refreshes = sessions.values().map(|(session, until)| session.refresh(*until));
-        try_join_all(refreshes.collect::<Vec<_>>()).await?;
-        try_join_all(attempts.into_iter().map(|attempt| check(attempt, sent))).await
+        let refreshes = join_all(refreshes.collect::<Vec<_>>()).await;
+        let refreshes: &BTreeMap<_, _> = &sessions.into_keys().zip(refreshes).collect();
+        let renew = |attempt: Result<Option<Attempt>>| async move {
+            let attempt = attempt?;
+            if let Some(Attempt { session, .. }) = &attempt {
+                refreshes[&Arc::as_ptr(session).addr()].clone()?;
+            }
+            check(attempt, sent).await
+        };
+        let results = join_all(attempts.into_iter().map(renew)).await;
+        isolate_failures(&self.env, leases, results, RenewResponse::Failed)
+    }
+
+    /// Returns the attempt that holds `lease`, if there is one. It fails if its session is too short,
+    /// because a node cannot move to another.
+    fn renewable(&self, lease: &LeaseRef) -> Result<Option<Attempt>> {
+        let attempt = self.attempts.get(lease.attempt_id).filter(|attempt| attempt.granted);
+        if let Some(Attempt { session, auto_renew, .. }) = &attempt {
+            session.ensure_covers(lease, *auto_renew)?;
+        }
+        Ok(attempt)
     }
 
     /// Deletes the nodes of an attempt, and forgets it.

@@ -7,7 +7,7 @@ use leasehold_engine::raw::session::{Attempts, try_each};
 use leasehold_engine::raw::{
     AcquireRequest, Availability, BatchMode, Env, Grant, InspectQuery, KvStore, LeaseRef, Listing,
     ReleaseResponse, RenewResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
-    WaitForGraph,
+    WaitForGraph, isolate_failures,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, Error, ErrorKind, Finding, ForceReleaseOptions, ForceReleaseResult,
@@ -111,7 +111,9 @@ impl Store for ZooKeeperStore {
             leases.iter().for_each(|lease| self.attempts.end(lease.attempt_id, self.env.now()));
         }
         let deletes = join_all(leases.iter().map(|lease| self.delete(lease)));
-        Box::pin(async { deletes.await.into_iter().collect() })
+        Box::pin(async {
+            isolate_failures(&self.env, leases, deletes.await, ReleaseResponse::Failed)
+        })
     }
 
     fn transfer<'a>(

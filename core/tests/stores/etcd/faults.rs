@@ -1,9 +1,12 @@
 //! Failures of members and of the network. A leader change restarts etcd's ttls, so no test has a
 //! tight upper bound on expiry.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
+use leasehold::raw::{AcquireRequest, BatchMode, LeaseRef, RenewResponse};
+use leasehold::{ErrorKind, LockMode, LostReason, Name, ReleaseStatus, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
@@ -11,7 +14,7 @@ use leasehold_testkit::{ManualClock, ManualPoller};
 
 use super::{
     Group, LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually,
-    is_busy, keys, lease_id,
+    field, is_busy, keys, lease_id,
 };
 
 pub(super) const CASES: &[Group] = &[
@@ -30,6 +33,7 @@ pub(super) const CASES: &[Group] = &[
         cases![
             renewals_avoid_a_member_that_requests_have_left,
             restart_keeps_leases_and_token_order,
+            keys_move_in_few_transactions_and_survive_a_failed_move,
             waiter_survives_compaction_of_the_release,
             lost_response_leaves_one_key,
             late_request_cannot_recreate_a_cancelled_attempt,
@@ -225,4 +229,54 @@ fn late_request_cannot_recreate_a_cancelled_attempt(cluster: &EtcdCluster) {
     eventually("the late request is applied", || proposals() != before);
     assert_eq!(keys(cluster, "late/"), [""; 0]);
     assert!(on_same_session.is_held());
+}
+
+/// A restart is an election. With a full database, etcd still reads and refreshes, but rejects writes.
+fn keys_move_in_few_transactions_and_survive_a_failed_move(cluster: &EtcdCluster) {
+    let env = leasehold::raw::default_env().expect("a runtime");
+    let url = leasehold::parse_url(&cluster.url()).expect("a URL");
+    let store = leasehold::raw::open(&url, &env).expect("a store");
+    let request = |index| AcquireRequest {
+        name: Name::new(format!("x{index}")).expect("a name"),
+        mode: LockMode::Exclusive,
+        attempt_id: env.attempt_id(),
+        ttl: LONG,
+        lock_delay: SHORT,
+        auto_renew: true,
+        wait: None,
+        owner: None,
+        client_info: Arc::default(),
+    };
+    let requests: Vec<_> = (0..64).map(request).collect();
+    block_on(store.try_acquire(&requests, BatchMode::Atomic)).expect("granted");
+    let leases: Vec<_> = requests.iter().map(LeaseRef::of).collect();
+    let is_renewed = |it: &RenewResponse| matches!(it, RenewResponse::Renewed { .. });
+    let renews = || block_on(store.renew(&leases)).is_ok_and(|all| all.iter().all(is_renewed));
+    let key = keys(cluster, "x63/").remove(0);
+    let session = lease_id(cluster, &key);
+    let revision = || field(cluster, &key, "Revision");
+
+    cluster.kill(0);
+    cluster.restart();
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        let address = [cluster.address(0).to_string()];
+        let mut admin = etcd_client::Client::connect(address, None).await.expect("connected");
+        let member =
+            admin.status().await.expect("a status").header().expect("a header").member_id();
+        let mut options = AlarmOptions::new();
+        options.with_member(member);
+        admin
+            .alarm(AlarmAction::Activate, AlarmType::Nospace, Some(options))
+            .await
+            .expect("an alarm");
+    });
+    eventually("the leases are renewed", renews);
+    assert_eq!(lease_id(cluster, &key), session);
+
+    cluster.etcdctl(&["alarm", "disarm"]);
+    let before = revision();
+    eventually("the keys have moved", || renews() && lease_id(cluster, &key) != session);
+    assert!(revision() - before <= 2, "{} writes", revision() - before);
+    cluster.etcdctl(&["lease", "revoke", &session]);
+    assert!(renews());
 }

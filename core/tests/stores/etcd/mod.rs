@@ -39,11 +39,19 @@ fn keys(cluster: &EtcdCluster, prefix: &str) -> Vec<String> {
         .collect()
 }
 
+/// Returns a number from the response to a read of `key`.
+fn field(cluster: &EtcdCluster, key: &str, name: &str) -> i64 {
+    let fields = cluster.etcdctl(&["get", "--write-out=fields", key]);
+    let prefix = format!("\"{name}\" : ");
+    fields
+        .lines()
+        .find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
+        .expect("the key exists")
+}
+
 /// Returns the id of the etcd lease to which `key` is attached.
 fn lease_id(cluster: &EtcdCluster, key: &str) -> String {
-    let fields = cluster.etcdctl(&["get", "--write-out=fields", key]);
-    let id = fields.lines().find_map(|line| line.strip_prefix("\"Lease\" : ")?.parse::<i64>().ok());
-    format!("{:x}", id.expect("the key exists"))
+    format!("{:x}", field(cluster, key, "Lease"))
 }
 
 /// Checks that `lease` is held for `span`.

@@ -216,6 +216,7 @@ impl Spec {
             ReleaseResponse::Released => held.is_some(),
             ReleaseResponse::Dequeued => held.is_none() && (is_waiting || was_expired),
             ReleaseResponse::NotHeld => held.is_none() && !is_waiting,
+            ReleaseResponse::Failed => false,
         };
         ensure!(valid, "got {response:?} with held mode {held:?}, waiting: {is_waiting}");
         lock.remove_waiter(attempt);

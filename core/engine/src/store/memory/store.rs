@@ -172,7 +172,7 @@ impl QueueBackend for MemoryStore {
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+    ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         resolved(self.transact(|locks, at, hand_offs| {
             rules::heartbeat_many(locks, heartbeats, at, hand_offs)
         }))

@@ -30,14 +30,14 @@ pub trait QueueBackend: Send + Sync {
         mode: BatchMode,
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>>;
 
-    /// Keeps waiters in their queues, and returns one response per heartbeat. It is called only if
+    /// Keeps waiters in their queues, and returns one result per heartbeat. It is called only if
     /// the backend has a [queue](Capabilities::queue). Otherwise each waiter repeats its request.
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+    ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         let unsupported = |it: &Heartbeat| Err(self.capabilities().unsupported("queues", &it.name));
-        Box::pin(std::future::ready(heartbeats.iter().map(unsupported).collect()))
+        Box::pin(std::future::ready(Ok(heartbeats.iter().map(unsupported).collect())))
     }
 
     /// Returns whether a hand-off sees that its notification reaches a live client, and is as

@@ -9,6 +9,7 @@ use super::waiters::{WaitOutcome, WaiterRegistry};
 use super::{AcquireResponse, BackendListener, QueueBackend};
 use crate::options::{MAX_DIRECT_HANDOFF_TTL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::runtime::timeout_at;
+use crate::store::batch::bisect_rejections;
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, Finding, ForceReleaseOptions,
     ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, RateLimitStore,
@@ -116,7 +117,8 @@ impl Store for QueueStore {
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        self.backend.renew(leases)
+        let renew = move |leases| self.backend.renew(leases);
+        Box::pin(bisect_rejections(&self.env, leases, RenewResponse::Failed, renew))
     }
 
     fn release<'a>(
@@ -125,7 +127,11 @@ impl Store for QueueStore {
         in_doubt: bool,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         leases.iter().for_each(|lease| self.waiters.remove(lease.attempt_id));
-        self.backend.release(leases, in_doubt.then_some(TOMBSTONE_TTL))
+        let release = move |leases| self.backend.release(leases, in_doubt.then_some(TOMBSTONE_TTL));
+        if leases.len() == 1 {
+            return release(leases);
+        }
+        Box::pin(bisect_rejections(&self.env, leases, ReleaseResponse::Failed, release))
     }
 
     fn transfer<'a>(

@@ -15,7 +15,7 @@ use crate::store::{
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{AttemptId, BootTime, Env, lock};
-use crate::{Error, Name};
+use crate::{Error, Name, Result};
 
 /// The most locks in one batch of heartbeats.
 const MAX_HEARTBEAT_BATCH: usize = 500;
@@ -225,24 +225,33 @@ impl WaiterRegistry {
 
     async fn send_heartbeats(self: Arc<Self>, heartbeats: Vec<Heartbeat>) {
         let sent = self.env.now();
-        let batch = self.backend.heartbeat(&heartbeats);
-        let progress = || self.backend.last_response_at();
-        let responses =
-            self.availability.request(sent + MAX_OUTAGE, REQUEST_TIMEOUT, progress, batch).await;
-        let responses = match responses {
-            Ok(responses) => {
-                self.pace.record(sent, self.env.now());
-                responses
-            }
-            Err(error) => {
-                let responses = heartbeats.iter().map(|it| self.after_failure(it, &error));
-                let responses = responses.collect();
-                let locks = heartbeats.len();
-                self.env.log(move || tracing::warn!(%error, locks, "heartbeat failed"));
-                return self.on_responses(&heartbeats, None, responses);
+        let batch = async {
+            let results = self.backend.heartbeat(&heartbeats).await?;
+            match results.first() {
+                // An error for each lock counts as one of the whole store.
+                Some(Err(error)) if results.iter().all(Result::is_err) => Err(error.clone()),
+                _ => Ok(results),
             }
         };
-        self.on_responses(&heartbeats, Some(sent), responses);
+        let progress = || self.backend.last_response_at();
+        let results =
+            self.availability.request(sent + MAX_OUTAGE, REQUEST_TIMEOUT, progress, batch).await;
+        let results = results
+            .inspect(|_| self.pace.record(sent, self.env.now()))
+            .unwrap_or_else(|error| vec![Err(error); heartbeats.len()]);
+        let mut errors = results.iter().filter_map(|result| result.as_ref().err());
+        if let Some(error) = errors.next().cloned() {
+            let locks = 1 + errors.count();
+            self.env.log(move || tracing::warn!(%error, locks, "heartbeat failed"));
+        }
+        for (heartbeat, result) in heartbeats.iter().zip(results) {
+            match result {
+                Ok(response) => self.on_response(heartbeat, Some(sent), &response),
+                Err(error) => {
+                    self.on_response(heartbeat, None, &self.after_failure(heartbeat, &error))
+                }
+            }
+        }
     }
 
     /// The waiters keep waiting through an outage. After any other error they repeat their
@@ -256,36 +265,33 @@ impl WaiterRegistry {
         }
     }
 
-    /// Handles the responses to a batch. `sent` is `None` if they stand for a failure.
-    fn on_responses(
+    /// Handles the response to a heartbeat. `sent` is `None` if it stands for a failure.
+    fn on_response(
         self: &Arc<Self>,
-        heartbeats: &[Heartbeat],
+        heartbeat: &Heartbeat,
         sent: Option<BootTime>,
-        responses: Vec<HeartbeatResponse>,
+        response: &HeartbeatResponse,
     ) {
-        for (heartbeat, response) in heartbeats.iter().zip(responses) {
-            let mut due = self.heartbeat_time(response.retry_after, response.is_head);
-            let mut state = lock(&self.state);
-            let repeat: Vec<_> =
-                response.repeat.iter().filter_map(|id| state.remove(*id)).collect();
-            for id in heartbeat.attempts() {
-                // A waiter whose request is in flight again has no time yet.
-                let queued_at = state.waiters.get_mut(&id).and_then(|it| it.queued_at.as_mut());
-                if let Some((queued_at, sent)) = queued_at.zip(sent) {
-                    *queued_at = sent.max(*queued_at);
-                }
+        let mut due = self.heartbeat_time(response.retry_after, response.is_head);
+        let mut state = lock(&self.state);
+        let repeat: Vec<_> = response.repeat.iter().filter_map(|id| state.remove(*id)).collect();
+        for id in heartbeat.attempts() {
+            // A waiter whose request is in flight again has no time yet.
+            let queued_at = state.waiters.get_mut(&id).and_then(|it| it.queued_at.as_mut());
+            if let Some((queued_at, sent)) = queued_at.zip(sent) {
+                *queued_at = sent.max(*queued_at);
             }
-            if let Some(queued) = state.locks.get_mut(&heartbeat.name) {
-                queued.heartbeat_in_flight = false;
-                due = queued.deferred.take().map_or(due, |deferred| deferred.min(due));
-                if queued.attempts.is_empty() {
-                    state.locks.remove(&heartbeat.name);
-                }
-            }
-            drop(state);
-            repeat.into_iter().for_each(|waiter| drop(waiter.outcome.send(WaitOutcome::Repeat)));
-            self.schedule(&heartbeat.name, due);
         }
+        if let Some(queued) = state.locks.get_mut(&heartbeat.name) {
+            queued.heartbeat_in_flight = false;
+            due = queued.deferred.take().map_or(due, |deferred| deferred.min(due));
+            if queued.attempts.is_empty() {
+                state.locks.remove(&heartbeat.name);
+            }
+        }
+        drop(state);
+        repeat.into_iter().for_each(|waiter| drop(waiter.outcome.send(WaitOutcome::Repeat)));
+        self.schedule(&heartbeat.name, due);
     }
 
     fn distrust_notices(&self) {

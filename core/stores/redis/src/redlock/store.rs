@@ -9,7 +9,7 @@ use leasehold_engine::raw::limits::lock_delay;
 use leasehold_engine::raw::{
     AcquireRequest, Availability, BatchMode, Env, Grant, InspectQuery, KvStore, LeaseRef, Listing,
     Page, ReleaseResponse, RenewResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
-    WaitForGraph,
+    WaitForGraph, isolate_failures,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, FaultTolerance, Finding, ForceReleaseOptions, ForceReleaseResult,
@@ -139,11 +139,7 @@ impl Store for RedlockStore {
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         Box::pin(async move {
             let results = join_all(leases.iter().map(|lease| self.renew_one(lease))).await;
-            if results.iter().all(Result::is_err) {
-                results.into_iter().collect()
-            } else {
-                Ok(results.into_iter().map(|it| it.unwrap_or(RenewResponse::Failed)).collect())
-            }
+            isolate_failures(&self.env, leases, results, RenewResponse::Failed)
         })
     }
 
@@ -153,7 +149,8 @@ impl Store for RedlockStore {
         _in_doubt: bool,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         Box::pin(async move {
-            join_all(leases.iter().map(|lease| self.release_one(lease))).await.into_iter().collect()
+            let results = join_all(leases.iter().map(|lease| self.release_one(lease))).await;
+            isolate_failures(&self.env, leases, results, ReleaseResponse::Failed)
         })
     }
 

@@ -69,7 +69,7 @@ impl QueueBackend for SentinelBackend {
     fn heartbeat<'a>(
         &'a self,
         heartbeats: &'a [Heartbeat],
-    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+    ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         Box::pin(async move {
             // A wait that expires at a replaced primary must report the outage.
             self.confirm(heartbeats.iter().flat_map(|it| &it.waiters).map(|it| it.ttl)).await?;

@@ -3,12 +3,12 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use leasehold_engine::raw::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use leasehold_engine::raw::runtime::Lanes;
 use leasehold_engine::raw::{
     AcquireRequest, BatchMode, BootTime, InspectQuery, LeaseRef, ReleaseResponse, RenewResponse,
-    TransferRequest,
+    TransferRequest, isolate_failures,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, Error, Finding, ForceReleaseOptions, ForceReleaseResult, LockInfo,
@@ -209,7 +209,10 @@ impl QueueBackend for ShedLockStore {
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        Box::pin(try_join_all(leases.iter().map(|lease| self.renew_one(lease))))
+        Box::pin(async move {
+            let results = join_all(leases.iter().map(|lease| self.renew_one(lease))).await;
+            isolate_failures(&self.connector.env, leases, results, RenewResponse::Failed)
+        })
     }
 
     fn release<'a>(
@@ -217,9 +220,11 @@ impl QueueBackend for ShedLockStore {
         leases: &'a [LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        Box::pin(try_join_all(
-            leases.iter().map(|lease| self.release_one(lease, tombstone_ttl.is_some())),
-        ))
+        Box::pin(async move {
+            let release = |lease| self.release_one(lease, tombstone_ttl.is_some());
+            let results = join_all(leases.iter().map(release)).await;
+            isolate_failures(&self.connector.env, leases, results, ReleaseResponse::Failed)
+        })
     }
 
     fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {

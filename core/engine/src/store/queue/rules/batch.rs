@@ -65,10 +65,10 @@ pub fn heartbeat_many<T: Transaction>(
     heartbeats: &[Heartbeat],
     at: Timestamp,
     hand_offs: &mut Vec<HandOff>,
-) -> Result<Vec<HeartbeatResponse>, T::Error> {
+) -> Result<Vec<crate::Result<HeartbeatResponse>>, T::Error> {
     heartbeats
         .iter()
-        .map(|it| super::heartbeat(&mut txn.rows(&it.name), it, at, hand_offs))
+        .map(|it| super::heartbeat(&mut txn.rows(&it.name), it, at, hand_offs).map(Ok))
         .collect()
 }
 
