@@ -14,6 +14,7 @@ mod redis_replication;
 mod redis_sentinel;
 mod setup;
 mod shared;
+mod shifted_clock;
 mod spawner;
 mod sql;
 #[cfg(feature = "sql")]
@@ -31,6 +32,7 @@ pub use redis_connection::{RedisConnection, Reply};
 pub use redis_sentinel::RedisSentinels;
 pub use setup::{RedisSetup, ServerKind};
 pub use shared::Shared;
+pub use shifted_clock::ShiftedClock;
 pub use sql::{SqlKind, SqlServer};
 #[cfg(feature = "sql")]
 pub use sql_connection::SqlConnection;

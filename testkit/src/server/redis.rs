@@ -288,7 +288,7 @@ impl RedisServer {
         std::fs::write(&file, content).expect("write the configuration file");
         let mut command =
             Command::new(self.bin_dir.join(format!("{}-server", self.setup.kind.binary_prefix())));
-        command.arg(&file).current_dir(self.dir.path());
+        command.arg(&file).current_dir(self.dir.path()).envs(self.setup.env.clone());
         let ready = if self.setup.sentinel {
             command.arg("--sentinel");
             "Sentinel ID is"

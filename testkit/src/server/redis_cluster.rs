@@ -19,8 +19,17 @@ impl RedisCluster {
     /// # Errors
     /// If the server is not available on this machine.
     pub fn start(setup: &RedisSetup) -> Result<Self, String> {
-        let setup = setup.clone().cluster().line("cluster-node-timeout 600000");
-        let nodes = SLOT_RANGES.map(|_| RedisServer::start(&setup));
+        Self::start_with(SLOT_RANGES.map(|_| setup.clone()))
+    }
+
+    /// Like [`start`](Self::start), with a set-up for each node. Replicas have that of the first.
+    ///
+    /// # Errors
+    /// If the server is not available on this machine.
+    pub fn start_with(setups: [RedisSetup; 3]) -> Result<Self, String> {
+        let setups = setups.map(|setup| setup.cluster().line("cluster-node-timeout 600000"));
+        let nodes = setups.each_ref().map(RedisServer::start);
+        let [setup, ..] = setups;
         let nodes: Vec<_> = nodes.into_iter().collect::<Result<_, _>>()?;
         for (epoch, (node, (first, last))) in (1..).zip(nodes.iter().zip(SLOT_RANGES)) {
             let slots: Vec<_> = (first..=last).map(|slot| slot.to_string()).collect();

@@ -55,6 +55,7 @@ pub struct RedisSetup {
     pub(super) socket: bool,
     pub(super) sentinel: bool,
     pub(super) cluster: bool,
+    pub(super) env: Vec<(&'static str, std::path::PathBuf)>,
 }
 
 impl RedisSetup {
@@ -63,7 +64,17 @@ impl RedisSetup {
     pub fn new(kind: ServerKind) -> Self {
         let (lines, users) = (Vec::new(), Vec::new());
         let (socket, sentinel, cluster) = (false, false, false);
-        Self { kind, lines, tls: None, users, password: None, socket, sentinel, cluster }
+        Self {
+            kind,
+            lines,
+            tls: None,
+            users,
+            password: None,
+            socket,
+            sentinel,
+            cluster,
+            env: Vec::new(),
+        }
     }
 
     /// Appends a line to the configuration file. Later lines override earlier ones.
@@ -116,6 +127,13 @@ impl RedisSetup {
         assert!(is_alphanumeric(password), "the password must be alphanumeric");
         self.password = Some(password.to_owned());
         self.line(&format!("requirepass {password}"))
+    }
+
+    /// Makes the server read its wall clock from `clock`, which must outlive it.
+    #[must_use]
+    pub fn clock(mut self, clock: &super::ShiftedClock) -> Self {
+        self.env.extend(clock.env());
+        self
     }
 
     /// Also listens on a Unix socket.
