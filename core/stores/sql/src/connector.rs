@@ -3,21 +3,22 @@
 //! A primary that is cut off from its synchronous replicas still accepts connections and claims to
 //! be writable, but its commits hang and keep their rows locked. A slow request therefore starts a
 //! search. The client moves only if another host accepts writes and the current one fails to commit,
-//! because the other host may itself be the deposed primary.
+//! because the other host may itself be the deposed primary. For the same reason, a host that has
+//! reached its connection limit is never passed over: it may be the primary, and serving other clients.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::runtime::{run_unless, timeout_at};
-use leasehold_engine::raw::{Env, ProviderCache, record_if_reply};
+use leasehold_engine::raw::{BootTime, Env, ProviderCache, record_if_reply};
 use leasehold_engine::{BoxFuture, CredentialsProvider, Error, ErrorKind, Result};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::driver::{Connection, Driver, OnNotification};
+use super::driver::{Connection, Driver, Failure, OnNotification, SqlError};
 use super::statements::Statements;
 use super::{SqlUrl, Vendor};
 
@@ -53,6 +54,9 @@ pub(super) struct Connector {
     /// The index of the host that was last found to accept writes.
     primary: watch::Sender<usize>,
     searching: AtomicBool,
+    /// When the latest request that got no response was sent. Connections that have been idle since
+    /// before then probably share its fate, in either pool.
+    pub(super) silent_since: Mutex<BootTime>,
     /// A permit for each connection that no longer counts towards its pool, because it has stalled.
     pub(super) stalled: Semaphore,
     pub(super) closed: CancellationToken,
@@ -80,6 +84,7 @@ impl Connector {
             env: env.clone(),
             primary: watch::Sender::new(0),
             searching: AtomicBool::new(false),
+            silent_since: Mutex::default(),
             stalled: Semaphore::new(url.connections.stalled),
             closed: CancellationToken::new(),
         })
@@ -139,8 +144,8 @@ impl Connector {
                     self.replace_primary(first, host);
                     return Ok(HostConnection { connection, host });
                 }
-                Some(Err(cause)) if cause.kind() == ErrorKind::StoreUnavailable => error = cause,
-                Some(Err(cause)) => return Err(cause),
+                Some(Err(failed)) if suggests_failover(&failed) => error = failed.error,
+                Some(Err(failed)) => return Err(failed.error),
                 None => {}
             }
         }
@@ -177,22 +182,24 @@ impl Connector {
         let search = self.find_successor(&url, suspect);
         let successor = timeout_at(env, env.now() + SEARCH_DURATION, search).await?.ok()?;
         let commit = timeout_at(env, env.now() + COMMIT_TIMEOUT, self.test_commit(url, suspect));
-        if !matches!(commit.await, Some(Ok(()))) {
+        if commit.await.is_none_or(|result| result.is_err_and(|it| suggests_failover(&it))) {
             self.replace_primary(suspect, successor);
         }
         Some(())
     }
 
-    async fn test_commit(&self, url: Arc<SqlUrl>, host: usize) -> Result<()> {
+    async fn test_commit(&self, url: Arc<SqlUrl>, host: usize) -> Result<(), SqlError> {
         let mut connection = self.connect_to(url, host, None).await?;
         let commit = self.sql.test_commit(self.env.attempt_id());
-        connection.run(&commit).await.map(drop).map_err(|failed| failed.error)
+        connection.run(&commit).await.map(drop)
     }
 
     /// Probes all hosts except `suspect` concurrently, until one accepts writes.
     async fn find_successor(&self, url: &Arc<SqlUrl>, suspect: usize) -> Result<usize> {
         let probe = |host| async move {
-            while let Err(error) = self.connect_to(Arc::clone(url), host, None).await {
+            while let Err(SqlError { error, .. }) =
+                self.connect_to(Arc::clone(url), host, None).await
+            {
                 if error.kind() != ErrorKind::StoreUnavailable {
                     return Err(error);
                 }
@@ -234,16 +241,20 @@ impl Connector {
         url: Arc<SqlUrl>,
         host: usize,
         on_notification: Option<OnNotification>,
-    ) -> Result<Box<dyn Connection>> {
+    ) -> Result<Box<dyn Connection>, SqlError> {
         let connection = self.driver.connect(url, host, on_notification).await;
-        record_if_reply(&self.env, &connection);
+        record_if_reply(&self.env, &connection.as_ref().map_err(|failed| failed.error.clone()));
         let mut connection = connection?;
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
-        let read_only = connection.run(self.sql.if_read_only()).await;
-        if !read_only.map_err(|failed| failed.error)?.is_empty() {
+        if !connection.run(self.sql.if_read_only()).await?.is_empty() {
             let message = format!("{} is read-only: connect to the primary", self.sql.url);
-            return Err(Error::new(ErrorKind::StoreUnavailable, message));
+            return Err(Error::new(ErrorKind::StoreUnavailable, message).into());
         }
         Ok(connection)
     }
+}
+
+/// Returns whether a host that fails in this way may have stopped being the primary.
+fn suggests_failover(failed: &SqlError) -> bool {
+    failed.error.kind() == ErrorKind::StoreUnavailable && failed.failure != Failure::Full
 }

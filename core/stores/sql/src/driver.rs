@@ -25,7 +25,7 @@ pub(super) trait Driver: Send + Sync {
         url: Arc<SqlUrl>,
         host: usize,
         on_notification: Option<OnNotification>,
-    ) -> BoxFuture<'_, Result<Box<dyn Connection>>>;
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>>;
 }
 
 /// An open connection. Dropping it closes it, which rolls back its transaction.
@@ -44,6 +44,8 @@ pub(super) enum Failure {
     /// The server is overloaded or starting, a row stayed locked for too long, or a commit was not
     /// confirmed by the replicas.
     Busy,
+    /// The server, or a proxy before it, has reached a limit on connections.
+    Full,
     ReadOnly,
     OutOfSpace,
     MissingTable,
@@ -63,7 +65,9 @@ impl SqlError {
     pub(super) fn from_server(url: &SqlUrl, failure: Failure, message: &str) -> Self {
         use ErrorKind::{StoreFailed, StoreUnavailable};
         let (kind, advice) = match failure {
-            Failure::Disconnected | Failure::Conflict | Failure::Busy => (StoreUnavailable, ""),
+            Failure::Disconnected | Failure::Conflict | Failure::Busy | Failure::Full => {
+                (StoreUnavailable, "")
+            }
             Failure::ReadOnly => (StoreUnavailable, ": connect to the primary"),
             Failure::Authentication => (StoreFailed, ": check the user and password"),
             Failure::Permission => (StoreFailed, PERMISSION_ADVICE),

@@ -48,7 +48,7 @@ impl Driver for MysqlDriver {
         url: Arc<SqlUrl>,
         host: usize,
         _: Option<OnNotification>,
-    ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>> {
         Box::pin(async move {
             let connection = self.open(&url, &url.hosts[host]).await?;
             Ok(Box::new(MysqlConnection { connection, url }) as _)
@@ -57,7 +57,7 @@ impl Driver for MysqlDriver {
 }
 
 impl MysqlDriver {
-    async fn open(&self, url: &SqlUrl, server: &(String, u16)) -> Result<Conn> {
+    async fn open(&self, url: &SqlUrl, server: &(String, u16)) -> Result<Conn, SqlError> {
         let options = options(url, server)?;
         let without_tls = WITHOUT_TLS.get_or_try_init(|| Ok::<_, Error>(Mutex::default()))?;
         let lacks_tls = lock(&without_tls).get(server).is_some_and(|until| self.env.now() < *until);
@@ -66,7 +66,7 @@ impl MysqlDriver {
             match Conn::new(options.clone().ssl_opts(ssl_options(tls)?)).await {
                 Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) => {
                     if url.require_tls {
-                        return Err(driver::tls_not_offered(url));
+                        return Err(driver::tls_not_offered(url).into());
                     }
                     lock(&without_tls).insert(server.clone(), self.env.now() + TLS_PROBE_INTERVAL);
                 }
@@ -79,7 +79,7 @@ impl MysqlDriver {
             {
                 // The server has been given a certificate meanwhile, and the retry will use TLS.
                 lock(&without_tls).remove(server);
-                SqlError::from_server(url, Failure::Busy, &reply.message).error
+                SqlError::from_server(url, Failure::Busy, &reply.message)
             }
             _ => connect_error(url, error),
         })
@@ -105,16 +105,16 @@ fn options(url: &SqlUrl, (host, port): &(String, u16)) -> Result<OptsBuilder> {
         .init(vec![SESSION_SETTINGS.to_owned(), use_database]))
 }
 
-fn connect_error(url: &SqlUrl, error: mysql_async::Error) -> Error {
+fn connect_error(url: &SqlUrl, error: mysql_async::Error) -> SqlError {
     match error {
-        mysql_async::Error::Server(_) => classify(url, &error).error,
+        mysql_async::Error::Server(_) => classify(url, &error),
         mysql_async::Error::Driver(DriverError::CleartextPluginDisabled) => {
             let message = format!(
                 "{url} requests the password as clear text: set sslmode to verify-ca or verify-full"
             );
-            Error::new(ErrorKind::StoreFailed, message)
+            Error::new(ErrorKind::StoreFailed, message).into()
         }
-        error => driver::connect_error(url, error),
+        error => driver::connect_error(url, error).into(),
     }
 }
 
@@ -173,7 +173,7 @@ fn failure_of(code: u16, state: &str) -> Failure {
         // A changed row or table, a deadlock, and a failed certification in Group Replication.
         1020 | 1412 | 1213 | 3101 => Failure::Conflict,
         // Limits on connections, threads and transactions.
-        1040 | 1041 | 1135 | 1203 | 1226 | 1637 => Failure::Busy,
+        1040 | 1041 | 1135 | 1203 | 1226 | 1637 => Failure::Full,
         // A lock wait or statement has timed out, or was interrupted.
         1205 | 1223 | 1317 | 1969 | 3024 | 3572 => Failure::Busy,
         // The server is starting or offline, or is not in step with its Galera cluster or its group.

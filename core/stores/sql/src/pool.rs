@@ -180,7 +180,7 @@ impl Pool {
                 return drop(sender.send(response));
             }
             drop(row_guards);
-            pool.close_idle_before(start);
+            pool.record_silence(start);
             // Beyond the client's allowance, a stalled connection keeps its place in the pool.
             let allowance = pool.connector.stalled.try_acquire();
             let _permits = allowance.is_err().then_some(permits);
@@ -245,7 +245,7 @@ impl Pool {
             }
             drop((taken, in_use));
             if matches!(failure, Failure::Disconnected | Failure::ReadOnly) {
-                self.close_idle_before(BootTime::NEVER);
+                self.close_idle();
             }
             retries += 1;
             match failure {
@@ -326,9 +326,7 @@ impl Pool {
         {
             let mut state = lock(&self.state);
             let now = env.now();
-            let primary = self.connector.primary();
-            let timeout = self.connector.sql.url.idle_timeout;
-            state.idle.retain(|(idle, since)| idle.host == primary && now.since(*since) < timeout);
+            state.idle.retain(|idle| self.is_usable(idle));
             if let Some((connection, _)) = state.idle.pop() {
                 state.in_use += 1;
                 return Ok((connection, true));
@@ -374,10 +372,22 @@ impl Pool {
         }
     }
 
-    /// Closes the connections that were idle before `time`. They probably share the fate of one that
-    /// has failed since.
-    fn close_idle_before(&self, time: BootTime) {
-        lock(&self.state).idle.retain(|(_, since)| *since > time);
+    fn close_idle(&self) {
+        lock(&self.state).idle.clear();
+    }
+
+    /// Records that a request that was sent at `sent` got no response.
+    fn record_silence(&self, sent: BootTime) {
+        let mut since = lock(&self.connector.silent_since);
+        *since = sent.max(*since);
+    }
+
+    /// Returns whether a connection that has been idle from `since` is worth using.
+    fn is_usable(&self, (idle, since): &(HostConnection, BootTime)) -> bool {
+        let connector = &self.connector;
+        idle.host == connector.primary()
+            && *since > *lock(&connector.silent_since)
+            && connector.env.now().since(*since) < connector.sql.url.idle_timeout
     }
 
     /// Returns whether a request would have to wait for another to finish.
@@ -388,8 +398,7 @@ impl Pool {
 
     pub(super) fn has_connection(&self) -> bool {
         let state = lock(&self.state);
-        let primary = self.connector.primary();
-        state.in_use > 0 || state.idle.iter().any(|(idle, _)| idle.host == primary)
+        state.in_use > 0 || state.idle.iter().any(|idle| self.is_usable(idle))
     }
 
     pub(super) fn last_response_at(&self) -> BootTime {
@@ -400,7 +409,7 @@ impl Pool {
         self.permits.close();
         self.normal_permits.close();
         self.connector.closed.cancel();
-        self.close_idle_before(BootTime::NEVER);
+        self.close_idle();
     }
 }
 

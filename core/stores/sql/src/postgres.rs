@@ -27,13 +27,14 @@ const STANDBY_WAIT_ROUTINE: &str = "SyncRepWaitForLSN";
 
 /// Poolers and proxies use one code for all their errors, so only the text distinguishes them. These are
 /// from pgbouncer, Supavisor and Neon's proxy, in lower case.
-const PROXY_ERRORS: [(&str, Failure); 7] = [
+const PROXY_ERRORS: [(&str, Failure); 8] = [
     ("authentication failed", Failure::Authentication),
     ("no such user", Failure::Authentication),
     ("no such database", Failure::Other),
     ("unsupported startup parameter", Failure::Other),
-    ("max client", Failure::Busy),
-    ("too many connection", Failure::Busy),
+    ("max client", Failure::Full),
+    ("max_client_conn", Failure::Full),
+    ("too many connection", Failure::Full),
     ("connect to compute node", Failure::Busy),
 ];
 
@@ -88,10 +89,10 @@ impl PostgresDriver {
         url: &SqlUrl,
         error: tokio_postgres::Error,
         no_password: Option<Error>,
-    ) -> Error {
+    ) -> SqlError {
         // tokio-postgres has no typed errors for these cases.
-        match error.source().map(ToString::to_string).as_deref() {
-            _ if error.as_db_error().is_some() => classify(url, &error).error,
+        let error = match error.source().map(ToString::to_string).as_deref() {
+            _ if error.as_db_error().is_some() => return classify(url, &error),
             Some("server does not support TLS") => driver::tls_not_offered(url),
             Some("password missing") if let Some(reason) = no_password => reason,
             Some(cause) if cause.contains("channel binding") => {
@@ -99,7 +100,8 @@ impl PostgresDriver {
                 Error::new(ErrorKind::StoreFailed, message)
             }
             _ => driver::connect_error(url, error),
-        }
+        };
+        error.into()
     }
 }
 
@@ -109,7 +111,7 @@ impl Driver for PostgresDriver {
         url: Arc<SqlUrl>,
         host: usize,
         on_notification: Option<OnNotification>,
-    ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>> {
         Box::pin(async move {
             let url = &url;
             let password = driver::password(url)?.map_or_else(|| passfile::password(url, host), Ok);
@@ -200,6 +202,7 @@ fn failure_of(code: &str, message: &str) -> Failure {
         (_, "40003" | "25P02" | "25P03" | "25P04") => Failure::Disconnected,
         ("40", _) | (_, "72000") => Failure::Conflict,
         (_, "53100" | "53200") => Failure::OutOfSpace,
+        (_, "53300") => Failure::Full,
         // Insufficient resources, objects that are locked or closed, and the system's errors.
         ("53" | "55" | "58", _) | (_, "57014" | "57P03") => Failure::Busy,
         ("08" | "57", _) => Failure::Disconnected,

@@ -17,6 +17,8 @@ pub(super) fn tests() -> Vec<Test> {
     };
     vec![
         trial(SqlKind::Postgres, "lease_survives_promotion_of_a_standby", survives_promotion),
+        trial(SqlKind::Postgres, "full_host_is_not_passed_over", full_host_is_not_passed_over),
+        trial(SqlKind::MariaDb, "full_host_is_not_passed_over", full_host_is_not_passed_over),
         trial(SqlKind::MariaDb, "demoted_primary_is_reported", demoted_primary_is_reported),
         trial(SqlKind::MariaDb, "init_connect_does_not_select_the_tables", init_connect_is_undone),
     ]
@@ -60,4 +62,23 @@ fn init_connect_is_undone(server: &SqlServer) {
     );
     let _lease = acquire(&connect(&server.url()), "x", TTL);
     assert!(is_busy(&connect(&url(server, "app:canary", "")), "x"));
+}
+
+/// Both hosts accept writes, as after a failover without fencing.
+fn full_host_is_not_passed_over(first: &SqlServer) {
+    let second = SqlServer::start(first.kind()).expect("a second server");
+    for server in [first, &second] {
+        create_user(server, "app");
+        migrate(server, "leasehold_", "app");
+    }
+    let hosts = join([first.addresses(), second.addresses()].concat());
+    let url = url(first, "app:canary", "").replace(&first.addresses()[0].to_string(), &hosts);
+    let holder = connect(&url);
+    let _lease = acquire(&holder, "x", TIMEOUT);
+    first.connect().run(match first.kind() {
+        SqlKind::Postgres => "ALTER ROLE app CONNECTION LIMIT 0",
+        _ => "ALTER USER app@'127.0.0.1' WITH MAX_USER_CONNECTIONS -1",
+    });
+    let error = block_on(connect(&url).lock("x").try_acquire()).expect_err("the host is full");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
 }
