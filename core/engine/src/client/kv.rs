@@ -110,10 +110,15 @@ impl KvClient {
         })
     }
 
-    /// Returns whether a recipe that fails open goes on after `error`. It does not if the store has never
-    /// been reached, so that a mistyped URL cannot disable it for the life of the process.
-    pub(crate) fn is_outage(&self, error: &Error) -> bool {
-        error.kind() == ErrorKind::StoreUnavailable && self.store.availability().was_reached()
+    /// Returns whether a recipe that fails open goes on after `error` of [`fail_fast`](Self::fail_fast).
+    ///
+    /// The breaker's probes must confirm the outage, because one entry can be blocked in a store that
+    /// responds. The store must also have been reached once, so that a mistyped URL cannot disable the
+    /// recipe for the life of the process.
+    pub(crate) async fn is_outage(&self, error: &Error) -> bool {
+        error.kind() == ErrorKind::StoreUnavailable
+            && self.store.availability().was_reached()
+            && self.breaker.confirmed_outage().await.is_some()
     }
 
     /// Reads the store's clock. See [`KvStore::time`].

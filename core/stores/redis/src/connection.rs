@@ -104,20 +104,25 @@ impl Connection {
             Some(since) if self.role == ConnectionRole::Renewal => {
                 env.now().since(since) < self.max_silence
             }
-            None if env.now().since(activity.last_read) > MAX_IDLE => {
-                let mut ping = Pipeline::new();
-                ping.cmd("PING");
-                matches!(
-                    timeout_at(env, env.now() + PING_TIMEOUT, self.send(&ping)).await,
-                    Some(Ok(_))
-                )
-            }
+            None if env.now().since(activity.last_read) > MAX_IDLE => self.ping(PING_TIMEOUT).await,
             _ => true,
         };
         if !alive {
             self.closed.cancel();
         }
         alive
+    }
+
+    /// Sends a request, so that the connection is closed if it is dead.
+    pub(super) async fn close_if_silent(&self) {
+        self.ping(self.max_silence + PING_TIMEOUT).await;
+    }
+
+    async fn ping(&self, timeout: Duration) -> bool {
+        let env = &self.endpoint.env;
+        let mut ping = Pipeline::new();
+        ping.cmd("PING");
+        matches!(timeout_at(env, env.now() + timeout, self.send(&ping)).await, Some(Ok(_)))
     }
 
     pub(super) fn activity(&self) -> Activity {

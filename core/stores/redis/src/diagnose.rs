@@ -54,7 +54,7 @@ pub(crate) async fn check_server(
 ) -> Result<()> {
     transport.send(ConnectionRole::Requests, vec![cmd("PING")]).await?;
     // Each is sent alone, because a proxy may close the connection on a command that it lacks.
-    match read_info(transport).await {
+    match read_info(transport, None).await {
         Ok(info) => {
             findings.extend(
                 [version(&info), eviction(&info), replication(&info)].into_iter().flatten(),
@@ -76,8 +76,9 @@ pub(crate) async fn check_server(
 
 type Info = HashMap<String, String>;
 
-async fn read_info(transport: &dyn Transport) -> Result<Info> {
-    decode("INFO", query(transport, cmd("INFO")).await?, |reply| match reply {
+/// Reads one section of `INFO`, or the default ones.
+pub(crate) async fn read_info(transport: &dyn Transport, section: Option<&str>) -> Result<Info> {
+    decode("INFO", query(transport, cmd("INFO").arg(section).take()).await?, |reply| match reply {
         Value::VerbatimString { text, .. } => Some(parse_info(text)),
         reply => text(reply).map(parse_info),
     })
@@ -213,10 +214,13 @@ pub(crate) async fn check_scripts(
     let mut commands = vec![("EVALSHA", evalsha), call("TIME", &[]), call("PING", &[])];
     commands.push(call("SCAN", &["0", "COUNT", "1"]));
     commands.extend(match scripts {
-        ScriptSet::Queue("") => None,
-        ScriptSet::Queue(channel) => Some(call("PUBLISH", &[channel, ""])),
+        ScriptSet::Queue("") => Vec::new(),
+        ScriptSet::Queue(channel) => {
+            let (_, count) = call("PUBSUB", &["NUMSUB", channel]);
+            vec![call("PUBLISH", &[channel, ""]), ("PUBSUB|NUMSUB", count)]
+        }
         #[cfg(feature = "native")]
-        ScriptSet::Redlock => Some(call("INFO", &["server"])),
+        ScriptSet::Redlock => vec![call("INFO", &["server"])],
     });
     let on_keys = SCRIPT_COMMANDS.into_iter().filter(|(name, _)| scripts.calls(name));
     commands.extend(on_keys.map(|(name, args)| call(name, &[&[&*keys[0]], args].concat())));

@@ -2,7 +2,7 @@
 //! renewals. Each is opened on demand, and again after it is lost.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use leasehold_engine::raw::runtime::{Backoff, run_unless, timeout_at};
@@ -40,8 +40,8 @@ struct Slot {
     endpoint: Arc<Endpoint>,
     role: ConnectionRole,
     subscription: OnceLock<Subscription>,
-    /// The slot whose connection must lead to the same server as this one's.
-    follower: Option<Arc<Slot>>,
+    /// The slot of the other role.
+    sibling: OnceLock<Weak<Slot>>,
     /// Whether the connection was closed because the server rejected writes.
     demoted: AtomicBool,
     state: Mutex<State>,
@@ -68,8 +68,10 @@ impl Standalone {
     #[must_use]
     pub fn new(connector: Arc<dyn Connector>, env: &Env, config: &RedisConfig) -> Self {
         let endpoint = Arc::new(Endpoint::new(connector, env, config));
-        let renewals = Slot::new(&endpoint, ConnectionRole::Renewal, None);
-        let requests = Slot::new(&endpoint, ConnectionRole::Requests, Some(Arc::clone(&renewals)));
+        let renewals = Slot::new(&endpoint, ConnectionRole::Renewal);
+        let requests = Slot::new(&endpoint, ConnectionRole::Requests);
+        let _ = renewals.sibling.set(Arc::downgrade(&requests));
+        let _ = requests.sibling.set(Arc::downgrade(&renewals));
         Self { requests, renewals }
     }
 
@@ -165,11 +167,7 @@ impl Drop for Standalone {
 }
 
 impl Slot {
-    fn new(
-        endpoint: &Arc<Endpoint>,
-        role: ConnectionRole,
-        follower: Option<Arc<Self>>,
-    ) -> Arc<Self> {
+    fn new(endpoint: &Arc<Endpoint>, role: ConnectionRole) -> Arc<Self> {
         let state = State {
             status: Status::Idle,
             backoff: new_backoff(),
@@ -179,7 +177,7 @@ impl Slot {
             endpoint: Arc::clone(endpoint),
             role,
             subscription: OnceLock::new(),
-            follower,
+            sibling: OnceLock::new(),
             demoted: AtomicBool::new(false),
             state: Mutex::new(state),
             changed: Notify::new(),
@@ -239,14 +237,30 @@ impl Slot {
         let started = env.now();
         let result = self.open(started + timeout).await;
         let closed = result.as_ref().ok().map(|connection| connection.closed.clone());
-        if let (Some(_), Some(follower)) = (&closed, &self.follower) {
-            // The host name may now lead to another server, which alone knows the new leases.
-            follower.current().filter(|it| it.opened_at < started).inspect(|it| it.closed.cancel());
+        if closed.is_some() {
+            self.check_sibling(started);
         }
         self.finish_connecting(result, env.now().since(started));
         if let Some(closed) = closed {
             closed.cancelled().await;
             self.report_loss();
+        }
+    }
+
+    /// Deals with the other role's connection, if it is older than the one that was begun at `started`.
+    /// The host name may lead to another server now, and the older connection may be dead.
+    fn check_sibling(&self, started: BootTime) {
+        let sibling = self.sibling.get().and_then(Weak::upgrade).and_then(|slot| slot.current());
+        let Some(older) = sibling.filter(|connection| connection.opened_at < started) else {
+            return;
+        };
+        match self.role {
+            // Only the new server knows the leases that it grants.
+            ConnectionRole::Requests => older.closed.cancel(),
+            // Closing it would fail its requests, and make the client's waiters look dead.
+            ConnectionRole::Renewal => {
+                self.endpoint.spawn(self.role, async move { older.close_if_silent().await });
+            }
         }
     }
 

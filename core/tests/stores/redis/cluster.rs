@@ -5,19 +5,23 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::channel;
 
-use leasehold::raw::{LeaseRef, RenewResponse, Store, WatchResponse, default_env};
+use leasehold::raw::{LeaseRef, ReleaseResponse, RenewResponse, Store, WatchResponse, default_env};
 use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, block_on};
-use leasehold_testkit::cases;
 use leasehold_testkit::contract::MINIMAL_ACL;
-use leasehold_testkit::server::{RedisCluster, RedisSetup, ServerKind};
+use leasehold_testkit::server::{RedisCluster, RedisSetup, ServerKind, ShiftedClock};
 use leasehold_testkit::suite::Case;
+use leasehold_testkit::{ManualClock, ManualPoller, cases};
 
 use super::{LONG_TTL, Outcome, await_loss, connected, setup};
-use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect, eventually, is_busy};
+use crate::support::{
+    TIMEOUT, TTL, acquire, acquire_error, await_waiters, connect, eventually, is_busy,
+};
 
 pub(super) const CASES: &[Case<fn() -> Outcome>] = cases![
     hanging_node_fails_only_its_own_renewals,
     migration_does_not_interrupt_a_script,
+    stuck_slot_fails_only_its_own_heartbeats_and_releases,
+    migration_to_a_clock_that_is_ahead_ends_nothing,
     operations_span_all_nodes,
     each_node_waits_for_its_own_replica,
     discovered_nodes_use_tls,
@@ -110,6 +114,70 @@ fn migration_under_load_keeps_exclusion(kind: ServerKind) -> Outcome {
         await_grants();
     });
     assert!(is_busy(&clients[1], "{moving}held"));
+    Ok(())
+}
+
+/// The waiter gets no notification of a lease that is deleted, so only its heartbeat can find that.
+fn stuck_slot_fails_only_its_own_heartbeats_and_releases() -> Outcome {
+    let cluster = RedisCluster::start(&setup())?;
+    let holder = connected(&cluster.url());
+    let names = ["{stuck}0", "healthy", "{stuck}1"];
+    let _leases = names.map(|name| acquire(&holder, name, LONG_TTL));
+    let (clock, client) = ManualClock::with_client(&cluster.url());
+    let mut waits = names.map(|name| ManualPoller::new(client.lock(name).acquire()));
+    for (name, wait) in names.into_iter().zip(&mut waits) {
+        eventually("the waiter is queued", || {
+            assert!(wait.poll().is_pending());
+            block_on(holder.inspect(name)).is_ok_and(|lock| lock.waiter_count == 1)
+        });
+    }
+    let (slot, from) = cluster.locate("{stuck}");
+    cluster.begin_migration(&slot, from, (from + 1) % 3);
+    cluster.nodes[cluster.locate("healthy").1].admin(&["DEL", "healthy"]);
+    // All heartbeats are due at once, and so share a batch.
+    clock.advance(TTL / 2);
+    clock.run(&mut waits[1]).expect("granted");
+
+    let leases = ["{stuck}0", "other"].map(|name| LeaseRef {
+        name: Name::new(name).expect("valid"),
+        attempt_id: default_env().expect("a runtime").attempt_id(),
+        mode: LockMode::Exclusive,
+        ttl: TTL,
+        lock_delay: TTL,
+    });
+    let responses = block_on(open_store(&cluster).release(&leases, false)).expect("responses");
+    assert_eq!(responses, [ReleaseResponse::Failed, ReleaseResponse::NotHeld]);
+    Ok(())
+}
+
+/// A key migrates with its remaining time, but the times in its value stay as they are.
+fn migration_to_a_clock_that_is_ahead_ends_nothing() -> Outcome {
+    let clock = ShiftedClock::new()?;
+    clock.set(2 * LONG_TTL.as_secs().cast_signed());
+    let cluster = RedisCluster::start_with([setup(), setup().clock(&clock), setup()])?;
+    let tag = names_on(&cluster, 0).next().expect("a name");
+    let [plain, awaited, shared, entry] = [0, 1, 2, 3].map(|index| format!("{{{tag}}}{index}"));
+    let client = connected(&cluster.url());
+    let reader = client.rwlock(&shared).read().ttl(LONG_TTL).acquire_blocking().expect("free");
+    let leases = [acquire(&client, &plain, LONG_TTL), acquire(&client, &awaited, LONG_TTL), reader];
+    let store = open_store(&cluster);
+    let kv = store.kv().expect("a key-value API");
+    let entry = Name::new(entry).expect("a name");
+    block_on(kv.compare_and_set(&entry, 0, b"value", Some(LONG_TTL))).expect("written");
+    std::thread::scope(|scope| {
+        let waiter = scope.spawn(|| acquire(&client, &awaited, LONG_TTL));
+        await_waiters(&client, &awaited, 1);
+        let (slot, _) = cluster.locate(&tag);
+        cluster.begin_migration(&slot, 0, 1);
+        cluster.finish_migration(&slot, 0, 1);
+        for lease in &leases {
+            assert!(is_busy(&client, lease.name().as_str()), "{lease:?}");
+            block_on(lease.extend(LONG_TTL)).expect("renewed");
+            assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
+        }
+        waiter.join().expect("granted");
+    });
+    assert!(block_on(kv.get(&entry)).expect("a response").is_some());
     Ok(())
 }
 

@@ -105,7 +105,8 @@ fn each_missing_permission_is_named(server: &RedisServer) {
     assert_findings(&url, &[NO_INFO]);
     assert_findings(&url.replace("canary", "canary2"), &["error STORE_FAILED: user and password"]);
     for command in MINIMAL_ACL.split(' ').filter_map(|rule| rule.strip_prefix('+')) {
-        let url = user_with(server, &format!("{MINIMAL_ACL} -{command}")) + "/1";
+        let others = format!("{MINIMAL_ACL} ").replace(&format!("+{command} "), "");
+        let url = user_with(server, others.trim_end()) + "/1";
         let denied = format!("error MISSING_PERMISSION: may not run {}", command.to_uppercase());
         match command {
             "select" | "subscribe" => assert_findings(&url, &["error STORE_FAILED: NOPERM"]),

@@ -94,6 +94,9 @@ fn both_implementations_follow_the_rules(server: &RedisServer) {
         [1305, 3, 1, 0, 695], // The limit was lowered.
         [1305, 20, 1, 15, 0],
         [9000, 10, 10, 0, 0],
+        [2000, 10, 1, 0, 1000], // After a long step back, the limiter goes on from where it was.
+        [2999, 10, 1, 0, 1],
+        [3000, 10, 1, 9, 0],
     ];
     let bucket: &[[u64; 5]] = &[
         [0, 10, 20, 0, 0],
@@ -103,6 +106,9 @@ fn both_implementations_follow_the_rules(server: &RedisServer) {
         [300, 10, 1, 0, 0],   // The half permit was kept.
         [200, 10, 1, 0, 200], // The clock has stepped back.
         [9000, 10, 1, 19, 0],
+        [2000, 10, 19, 0, 0],
+        [2100, 10, 1, 0, 0],
+        [9200, 10, 1, 0, 0], // The clock was corrected.
     ];
     let pair = Pair::new(server);
     for (algorithm, steps) in [(SlidingWindow, sliding), (TokenBucket, bucket)] {
@@ -169,7 +175,7 @@ fn a_request_is_one_call_within_the_acl(server: &RedisServer) {
     let keys = server.admin(&["KEYS", "*"]);
     let [key] = keys.list() else { panic!("expected one key: {keys:?}") };
     assert!((1..=60_001).contains(&server.admin(&["PTTL", &key.text()]).integer()));
-    assert_eq!(server.admin(&["HLEN", &key.text()]).integer(), 8, "the log has one entry");
+    assert_eq!(server.admin(&["HLEN", &key.text()]).integer(), 9, "the log has one entry");
     block_on(limiter.reset()).expect("reset");
     assert!(server.admin(&["KEYS", "*"]).list().is_empty());
 }

@@ -15,6 +15,8 @@ use crate::support::{TTL, acquire, connect, eventually};
 pub(super) const VERSION_CASES: &[super::VersionCase] = cases![
     minority_of_sentinels_extends_no_lease,
     replica_confirms_until_it_is_promoted,
+    replica_of_another_primary_confirms_nothing,
+    replica_that_is_added_without_the_sentinels_must_confirm_too,
     unlisted_sentinels_confirm_without_the_replica,
     primary_that_is_about_to_be_replaced_grants_nothing,
     minority_of_a_cluster_extends_no_lease,
@@ -97,6 +99,34 @@ fn replica_confirms_until_it_is_promoted(kind: ServerKind) -> Outcome {
     servers.replica.admin(&["REPLICAOF", "NO", "ONE"]);
     assert_renewals_stop(&lease, Instant::now());
     assert_grants_nothing(&client, "confirm_primary");
+    Ok(())
+}
+
+fn replica_of_another_primary_confirms_nothing(kind: ServerKind) -> Outcome {
+    let servers = start(kind)?;
+    let successor = RedisServer::start(&RedisSetup::new(kind).line("repl-diskless-sync-delay 0"))?;
+    let lease = acquire(&connected(&servers.url()), "job", TTL);
+    servers.sentinels.iter().for_each(RedisServer::kill);
+    servers.replica.admin(&["REPLICAOF", "127.0.0.1", &successor.port().to_string()]);
+    let moved_at = Instant::now();
+    successor.await_replica();
+    assert_renewals_stop(&lease, moved_at);
+    Ok(())
+}
+
+fn replica_that_is_added_without_the_sentinels_must_confirm_too(kind: ServerKind) -> Outcome {
+    let servers = start(kind)?;
+    let lease = acquire(&connected(&servers.url()), "job", TTL);
+    servers.sentinels.iter().for_each(RedisServer::kill);
+    let port = servers.primary.port();
+    let added =
+        RedisServer::start(&RedisSetup::new(kind).line(&format!("replicaof 127.0.0.1 {port}")))?;
+    eventually("the replica is in sync", || {
+        added.admin(&["INFO"]).text().contains("link_status:up")
+    });
+    assert_renewals_continue(&lease);
+    added.admin(&["REPLICAOF", "NO", "ONE"]);
+    assert_renewals_stop(&lease, Instant::now());
     Ok(())
 }
 

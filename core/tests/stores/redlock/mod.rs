@@ -31,6 +31,7 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     repair::replaced_key_is_not_reported_as_a_loss,
     repair::bare_majority_survives_the_failure_of_one_of_its_nodes,
     repair::single_copy_does_not_displace_a_successor,
+    repair::copy_reaches_a_restarted_node_that_has_granted_other_locks,
     offers::free_lock_takes_one_round_trip,
     offers::offer_below_a_stored_token_is_declined,
     offers::node_that_has_lost_its_tokens_declines_offers,
@@ -67,6 +68,8 @@ pub(crate) fn tests() -> Vec<Test> {
     }
     let tls = move || on_nodes("redis", &plain().tls(), setup::tls_is_used_for_all_nodes);
     tests.push(Test::new(Tier::Rest, "redlock::tls_is_used_for_all_nodes", tls));
+    let clocks = || completion("redis", votes::one_wrong_clock_does_not_move_the_tokens());
+    tests.push(Test::new(Tier::Rest, "redlock::one_wrong_clock_does_not_move_the_tokens", clocks));
     let redsync = move || {
         let run =
             || on_nodes("redis", &plain(), features::redsync_and_leasehold_exclude_each_other);

@@ -115,3 +115,15 @@ pub(super) fn single_copy_does_not_displace_a_successor(nodes: &Redlock) {
     assert_eq!(block_on(successor.release()), ReleaseStatus::Released);
     block_on(lease.extend(LONG_TTL)).expect_err("node 0 has seen a higher token");
 }
+
+pub(super) fn copy_reaches_a_restarted_node_that_has_granted_other_locks(nodes: &Redlock) {
+    let (_client, lease, _proxies) = holder(nodes);
+    for node in 0..3 {
+        nodes.0[node].restart();
+        super::votes::set_last_token(nodes, node, super::votes::FUTURE_TOKEN);
+        eventually("the node has a copy", || {
+            block_on(lease.extend(LONG_TTL)).expect("a majority has the lease");
+            nodes.has_key(node, "x")
+        });
+    }
+}

@@ -9,6 +9,7 @@ use leasehold::{Client, Name, block_on};
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::scaled;
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, ShiftedClock};
 
 use super::Redlock;
 use crate::support::{TIMEOUT, TTL, acquire, connect, eventually, is_busy};
@@ -48,6 +49,24 @@ pub(super) fn tokens_increase_after_all_nodes_lose_their_data(nodes: &Redlock) {
     let first = token_without(nodes, &client, 0);
     nodes.restart();
     assert!(token_without(nodes, &client, 1) > first);
+}
+
+/// All nodes lose their data between two grants, so each token comes from the clocks alone.
+pub(super) fn one_wrong_clock_does_not_move_the_tokens() -> Result<(), String> {
+    let clock = ShiftedClock::new()?;
+    let setup = RedisSetup::new(ServerKind::Redis);
+    let wrong = RedisServer::start(&setup.clone().clock(&clock))?;
+    let nodes = Redlock([wrong, RedisServer::start(&setup)?, RedisServer::start(&setup)?]);
+    let mut tokens = Vec::new();
+    for shift in [0, 3600, 0, -3600, 0] {
+        clock.set(shift);
+        nodes.restart();
+        let client = connect(&nodes.url());
+        // With node 2 busy, the wrong clock is one of the two that vote.
+        tokens.extend([2, 0, 2].map(|absent| token_without(&nodes, &client, absent)));
+    }
+    assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
+    Ok(())
 }
 
 pub(super) fn failed_round_withdraws_its_votes(nodes: &Redlock) {

@@ -25,6 +25,8 @@ pub(super) const CASES: &[Case] = cases![
     blocked_lock_does_not_delay_others,
     multi_locks_with_a_blocked_lock_do_not_delay_others,
     exhausted_limiter_denies_without_locking_its_row,
+    blocked_limiter_does_not_fail_open,
+    damaged_row_does_not_fail_other_releases,
     burst_on_a_limiter_shares_transactions,
     burst_of_names_shares_statements_but_not_a_blocked_row,
     rejected_merged_release_hides_no_loss,
@@ -245,4 +247,26 @@ fn requests_share_the_connections_that_the_server_allows(server: &SqlServer) {
         lease.release().await
     };
     block_on(join_all((0..30).map(cycle)));
+}
+
+fn blocked_limiter_does_not_fail_open(server: &SqlServer) {
+    let client = connect(&format!("{}?table_prefix=fail_open_", server.url()));
+    let limiter = client.rate_limiter("login", 3, TIMEOUT).fail_open(true);
+    assert!(block_on(limiter.try_acquire(1)).expect("a decision").allowed);
+    let mut admin = server.connect();
+    admin.run("BEGIN; SELECT 1 FROM fail_open_kv FOR UPDATE");
+    let error = block_on(limiter.acquire(1, Some(Duration::ZERO))).expect_err("the row is locked");
+    assert_eq!(error.kind(), leasehold::ErrorKind::StoreUnavailable, "{error}");
+}
+
+/// The leases of a batch share a transaction, which one unreadable row fails.
+fn damaged_row_does_not_fail_other_releases(server: &SqlServer) {
+    let client = connect(&format!("{}?table_prefix=damaged_", server.url()));
+    let locks = ["a", "b", "c"].map(|name| client.lock(name).ttl(TIMEOUT));
+    let leases = client.multi_lock(locks).acquire_blocking().expect("free");
+    server.connect().run("UPDATE damaged_locks SET state = 'not JSON' WHERE name = 'b'");
+    block_on(leases.release());
+    for name in ["a", "c"] {
+        assert!(block_on(client.inspect(name)).expect("a response").holder.is_none(), "{name}");
+    }
 }

@@ -140,7 +140,7 @@ impl CacheGuard {
     async fn store_loaded(&self, value: Option<&[u8]>) -> Result<Stored> {
         let leader = self.stop_admitting_followers();
         let stored = match self.replace_claim(value).await {
-            Err(error) => self.slot.tolerate(error).map(|()| Stored::Skipped),
+            Err(error) => self.slot.tolerate(error).await.map(|()| Stored::Skipped),
             stored => stored,
         };
         if let Some(leader) = leader {

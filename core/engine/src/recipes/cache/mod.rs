@@ -260,7 +260,7 @@ impl Cache {
             Err(error) => error,
             claimed => return claimed,
         };
-        slot.tolerate(error)?;
+        slot.tolerate(error).await?;
         let lease = self.lock(slot).acquire_privately().await?;
         Ok(Some(CacheGuard::new(slot.clone(), lease, Purpose::Load)))
     }

@@ -130,9 +130,10 @@ impl Slot {
         if let Some(entry) = self.local.get(&self.name, sent) {
             return Ok(Some(entry));
         }
-        let found = self.fail_fast(self.kv.get(&self.name)).await;
-        let Some(found) = found.or_else(|error| self.tolerate(error).map(|()| None))? else {
-            return Ok(None);
+        let found = match self.fail_fast(self.kv.get(&self.name)).await {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(None),
+            Err(error) => return self.tolerate(error).await.map(|()| None),
         };
         let Some((entry, left)) = decode(&self.name, Some(&found))?.cached else { return Ok(None) };
         if !entry.stale {
@@ -151,8 +152,8 @@ impl Slot {
     }
 
     /// Returns `error`, unless the cache fails open and can go on without its store.
-    pub(super) fn tolerate(&self, error: Error) -> Result<()> {
-        if self.options.fail_open && self.kv.is_outage(&error) { Ok(()) } else { Err(error) }
+    pub(super) async fn tolerate(&self, error: Error) -> Result<()> {
+        if self.options.fail_open && self.kv.is_outage(&error).await { Ok(()) } else { Err(error) }
     }
 
     /// Returns whether the record still has the claim `id`.

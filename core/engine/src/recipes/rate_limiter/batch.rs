@@ -6,12 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::RECORD_TAG;
+use super::clock::Reading;
 use super::state::State;
 use crate::client::{KvClient, UpdateAction};
 use crate::options::REQUEST_TIMEOUT;
 use crate::recipes::record;
 use crate::runtime::Lanes;
-use crate::store::{KvEntry, RateDecision, RateRequest};
+use crate::store::{KvEntry, RateDecision, RateOperation, RateRequest};
 use crate::sys::lock;
 use crate::{Name, Result};
 
@@ -36,7 +37,7 @@ async fn update(kv_client: KvClient, requests: Vec<RateRequest>) -> Result<Decis
     let batch = Arc::clone(&requests);
     let result = Arc::clone(&decisions);
     let change = Box::new(move |entry: Option<&KvEntry>, now| {
-        let taken = take_all(&batch, entry, now);
+        let taken = take_all(&batch, entry, Reading::Store(now));
         *lock(&result) = taken.clone().map(|(decisions, _)| decisions);
         taken.ok()?.1
     });
@@ -49,8 +50,8 @@ async fn update(kv_client: KvClient, requests: Vec<RateRequest>) -> Result<Decis
     let update = kv_client.update(name, |entry| {
         // Counting from the response gives a time that the store's clock has already reached.
         let now = store_time.map_or_else(
-            || env.timestamp().wall_us,
-            |time| (time + env.now().since(read_at)).as_micros() as u64,
+            || Reading::Client(env.timestamp().wall_us),
+            |time| Reading::Store((time + env.now().since(read_at)).as_micros() as u64),
         );
         Ok(match take_all(&requests, entry, now)? {
             (decisions, None) => UpdateAction::Done(decisions),
@@ -67,18 +68,20 @@ type Write = (Vec<u8>, Duration);
 fn take_all(
     requests: &[RateRequest],
     entry: Option<&KvEntry>,
-    now: u64,
+    reading: Reading,
 ) -> Result<(Decisions, Option<Write>)> {
     let found = record::read::<State>(RECORD_TAG, &requests[0].name, entry)?;
     let mut state = found.map_or_else(|| State::new(&requests[0]), |(state, _)| state);
-    let mut longest_ttl = None;
+    let (now, must_write) = state.time(reading, entry.and_then(|entry| entry.remaining_ttl));
+    let may_write = requests.iter().any(|request| request.operation == RateOperation::Take);
+    let mut longest_ttl = (must_write && may_write).then_some(state.ttl);
     let mut take = |request| {
         let (decision, ttl) = state.take(request, now)?;
         longest_ttl = longest_ttl.max(ttl);
         Ok(decision)
     };
     let decisions = requests.iter().map(&mut take).collect();
-    let write =
-        longest_ttl.map(|ttl| record::write(RECORD_TAG, &state, b"").map(|value| (value, ttl)));
-    Ok((decisions, write.transpose()?))
+    let Some(ttl) = longest_ttl else { return Ok((decisions, None)) };
+    state.ttl = ttl;
+    Ok((decisions, Some((record::write(RECORD_TAG, &state, b"")?, ttl))))
 }

@@ -4,6 +4,7 @@
 //! itself. On the others, the client applies the same rules to a key-value entry.
 
 mod batch;
+mod clock;
 mod state;
 
 use std::convert::Infallible;
@@ -188,7 +189,7 @@ impl RateLimiter {
         request: &RateRequest,
     ) -> Result<RateDecision> {
         match kv_client.fail_fast(&request.name, Box::pin(decide(kv_client, request))).await {
-            Err(error) if self.fail_open && kv_client.is_outage(&error) => {
+            Err(error) if self.fail_open && kv_client.is_outage(&error).await => {
                 Ok(RateDecision { allowed: true, ..RateDecision::default() })
             }
             result => result,

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::clock::Reading;
 use crate::Result;
 use crate::options::MAX_WAIT;
 use crate::store::{RateAlgorithm, RateDecision, RateOperation, RateRequest};
@@ -20,6 +21,10 @@ pub(super) struct State {
     window: u64,
     /// The time of the latest admission. It never decreases, even if the clock steps back.
     at: u64,
+    /// What is added to a clock that is behind that time.
+    offset: u64,
+    /// The ttl with which the state was written.
+    pub(super) ttl: Duration,
     /// The permits in use. Only a token bucket has fractions.
     #[serde(serialize_with = "to_text", deserialize_with = "from_text")]
     used: f64,
@@ -40,9 +45,30 @@ fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error
 
 impl State {
     pub(super) fn new(request: &RateRequest) -> Self {
-        let algorithm = request.algorithm.code().to_owned();
-        let window = request.window_us;
-        Self { algorithm, window, at: 0, used: 0.0, ids: String::new(), log: VecDeque::new() }
+        Self {
+            algorithm: request.algorithm.code().to_owned(),
+            window: request.window_us,
+            at: 0,
+            offset: 0,
+            ttl: Duration::ZERO,
+            used: 0.0,
+            ids: String::new(),
+            log: VecDeque::new(),
+        }
+    }
+
+    /// Returns the limiter's time, and whether the state must be written even if nothing is admitted.
+    /// That is so after a step of the store's clock, which also delays the entry's expiry.
+    pub(super) fn time(
+        &mut self,
+        reading: Reading,
+        remaining_ttl: Option<Duration>,
+    ) -> (u64, bool) {
+        let age = self.ttl.saturating_sub(remaining_ttl.unwrap_or(self.ttl));
+        let offset = reading.offset(self.at, self.offset, age);
+        let has_stepped_back = matches!(reading, Reading::Store(_)) && offset > self.offset;
+        self.offset = offset;
+        (reading.micros() + offset, has_stepped_back)
     }
 
     /// Decides `request` at the time `now`. If it took or freed permits, also returns the ttl with
@@ -73,8 +99,7 @@ impl State {
         let (wait, ttl) = if self.ids.contains(&request.id) {
             (None, None)
         } else if excess > 0.0 {
-            // A clock that is behind must catch up first. The bound lets a waiter notice when state
-            // from a clock that was far ahead has expired.
+            // A clock that is a little behind must catch up first.
             let lag = (self.at - now).min(self.window);
             (Some(self.time_to_return(request, excess) + lag), None)
         } else if request.operation == RateOperation::Peek {
@@ -148,18 +173,62 @@ mod tests {
     use super::*;
     use crate::Name;
 
-    #[test]
-    fn state_is_bounded_and_recognises_recent_requests() {
-        let request = |id: u64| RateRequest {
+    const HOUR_US: i64 = 3_600_000_000;
+
+    fn request(id: u64, limit: u64) -> RateRequest {
+        RateRequest {
             name: Name::new("n").unwrap(),
             operation: RateOperation::Take,
             algorithm: RateAlgorithm::SlidingWindow,
             window_us: 1_000_000,
-            limit: 1_000_000,
-            capacity: 1_000_000,
+            limit,
+            capacity: limit,
             weight: 1,
             id: format!("{id:016x},"),
+        }
+    }
+
+    /// Returns how many calls a limiter of 5 per second admits in 100 s, on a store that measures ttls as
+    /// etcd does. There is a call every 10 ms, from a client whose clock has the error `skew(call)`.
+    fn admitted(skew: impl Fn(u64) -> i64) -> usize {
+        let mut stored = serde_json::to_string(&State::new(&request(0, 5))).unwrap();
+        let mut written_at = 0;
+        let admits = |call: &u64| {
+            let mut state: State = serde_json::from_str(&stored).unwrap();
+            let time = call * 10_000;
+            let granted_ttl = Duration::from_secs(state.ttl.as_secs_f64().ceil() as u64);
+            let remaining = granted_ttl.saturating_sub(Duration::from_micros(time - written_at));
+            let reading = Reading::Client((time as i64 + 100 * HOUR_US + skew(*call)) as u64);
+            let (now, _) = state.time(reading, Some(Duration::from_secs(remaining.as_secs())));
+            let Some(ttl) = state.take(&request(*call, 5), now).unwrap().1 else { return false };
+            state.ttl = ttl;
+            stored = serde_json::to_string(&state).unwrap();
+            written_at = time;
+            true
         };
+        (0..10_000).filter(admits).count()
+    }
+
+    #[test]
+    fn wrong_clocks_neither_close_nor_open_a_limiter() {
+        for error in [HOUR_US, 4_000_000, 2_900_000, 1_000_000] {
+            let after_fast_client = |call| if call == 0 { error } else { 0 };
+            let slow_client = |call| if call % 2 == 0 { -error } else { 0 };
+            let both = |call| if call == 0 { 2 * HOUR_US } else { slow_client(call) };
+            for (name, count, least) in [
+                ("after a fast client", admitted(after_fast_client), 475),
+                ("beside a slow client", admitted(slow_client), 475),
+                ("both", admitted(both), 200),
+            ] {
+                // A clock that is ahead of the last admission returns the permits early, once.
+                assert!((least..=515).contains(&count), "{name}, {error} µs: {count}");
+            }
+        }
+    }
+
+    #[test]
+    fn state_is_bounded_and_recognises_recent_requests() {
+        let request = |id| request(id, 1_000_000);
         let mut state = State::new(&request(0));
         for id in 0..5000 {
             assert!(state.take(&request(id), id * 777).unwrap().1.is_some());

@@ -25,7 +25,7 @@ local function resolve_capacity(lock, request)
   local record = count and get_capacity(lock)
   if not record then return nil end
   if string.find(' ' .. record.previous .. ' ', ' ' .. int(capacity) .. ' ', 1, true) then
-    if record.expires_at < now + RESIZE_RETENTION / 2 then save_capacity(lock, record) end
+    if record.expires_at < lock.now + RESIZE_RETENTION / 2 then save_capacity(lock, record) end
     capacity, request.mode = record.capacity, permits_mode(count, record.capacity)
   end
   if capacity ~= record.capacity or count > capacity then return permits_mode(0, record.capacity) end
@@ -72,20 +72,20 @@ end
 -- Dead waiters are removed only if the queue looks full, and only once one can have died.
 local function is_queue_full(lock, limit)
   if call('ZCARD', lock.queue) < limit then return false end
-  if limit == 0 or tonumber(call('HGET', lock.state, 'next_waiter_expiry') or 0) > now then return true end
-  local next_expiry = now + RETENTION
+  if limit == 0 or tonumber(call('HGET', lock.state, 'next_waiter_expiry') or 0) > lock.now then return true end
+  local next_expiry = lock.now + RETENTION
   for _, entry in ipairs(call('ZRANGE', lock.queue, 0, -1)) do
     local waiter = live_waiter(lock, entry)
     next_expiry = math.min(next_expiry, waiter and waiter.expires_at or next_expiry)
   end
   call('HSET', lock.state, 'next_waiter_expiry', int(next_expiry))
-  retain(lock, now)
+  retain(lock, lock.now)
   return call('ZCARD', lock.queue) >= limit
 end
 
 local function enqueue(lock, request)
   local wait, attempt = request.wait, request.attempt
-  local waiter, expires_at = get_waiter(lock, attempt), now + wait.ttl
+  local waiter, expires_at = get_waiter(lock, attempt), lock.now + wait.ttl
   if waiter and waiter.mode ~= request.mode then
     remove_waiter(lock, waiter)
     return { 'mode_conflict', waiter.mode }
@@ -131,7 +131,7 @@ local function grant(lock, request)
   local waiter = call('EXISTS', lock.queue) == 1 and get_waiter(lock, request.attempt)
   if waiter then remove_waiter(lock, waiter) end
   add_holder(lock, { attempt = request.attempt, mode = request.mode, token = token,
-    expires_at = now + request.duration, lock_delay = request.lock_delay, client = request.client })
+    expires_at = lock.now + request.duration, lock_delay = request.lock_delay, client = request.client })
   return { 'granted', token }
 end
 
@@ -164,7 +164,7 @@ end
 -- Returns why a request of an atomic batch cannot be granted, or nil if it can.
 local function check_grantable(lock, request)
   local waiter = call('EXISTS', lock.queue) == 1 and get_waiter(lock, request.attempt)
-  if waiter and waiter.expires_at > now and waiter.mode ~= request.mode then
+  if waiter and waiter.expires_at > lock.now and waiter.mode ~= request.mode then
     remove_waiter(lock, waiter)
     grant_waiters(lock)
     return { 'mode_conflict', waiter.mode }

@@ -15,7 +15,7 @@ do
       call('SET', last_token_key, int(token))
     end
     local expires_at = now + duration
-    call('SET', lock_key, attempt, 'PX', int(px(expires_at)))
+    call('SET', lock_key, attempt, 'PX', int(px(duration)))
     local state = table.concat({ attempt, int(token), int(expires_at), lock_delay, client }, ' ')
     call('SET', state_key, state, 'PX', int(duration + ENDED_TOMBSTONE_TTL))
     return { { 'granted', token } }

@@ -28,14 +28,15 @@ local function next_number() return tonumber(next_arg()) end
 -- Lua and some Redis versions would write large numbers with an exponent.
 local function int(number) return string.format('%.0f', number) end
 
--- Returns the last of `count` new tokens. Each hash slot keeps its last token in a key that never
--- expires, and the clock keeps tokens increasing if that key is lost.
-local function next_token(previous, count)
-  local token = math.max(previous + count, now_us)
+local function checked_token(token)
   if token > MAX_TOKEN then error('LEASEHOLD_TOKEN_OVERFLOW') end
   return token
 end
 
--- Returns the PX value for a key that must be gone at `expires_at`. Redis deletes a key only once
+-- Returns the last of `count` new tokens. Each hash slot keeps its last token in a key that never
+-- expires, and the clock keeps tokens increasing if that key is lost.
+local function next_token(previous, count) return checked_token(math.max(previous + count, now_us)) end
+
+-- Returns the PX value for a key that must be gone after `duration`. Redis deletes a key only once
 -- the clock has passed its expiry.
-local function px(expires_at) return math.max(expires_at - now - 1, 1) end
+local function px(duration) return math.max(duration - 1, 1) end

@@ -22,7 +22,7 @@ for _, attempt in ipairs(call('ZRANGE', lock.holders, 0, -1)) do
   local holder = get_holder(lock, attempt)
   if holder and holder.mode and (not token or token == holder.token) then
     -- The holder reads the reason at its next renewal.
-    local expires_at = math.max(holder.expires_at, now + ENDED_TOMBSTONE_TTL)
+    local expires_at = math.max(holder.expires_at, lock.now + ENDED_TOMBSTONE_TTL)
     put_tombstone(lock, attempt, expires_at)
     put_tombstone(lock, attempt .. ':revoked', expires_at)
     end_lease(lock, holder)

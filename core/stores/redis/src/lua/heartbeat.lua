@@ -10,12 +10,12 @@ while args_read < #ARGV do
   table.insert(attempts, attempt)
   local entry = call('HGET', lock.state, attempt .. ':entry')
   if entry and call('ZSCORE', lock.queue, entry) then
-    call('HSET', lock.state, attempt .. ':expires_at', int(now + ttl), attempt .. ':handoff_ttl', handoff_ttl,
+    call('HSET', lock.state, attempt .. ':expires_at', int(lock.now + ttl), attempt .. ':handoff_ttl', handoff_ttl,
       attempt .. ':backlog', backlog)
     lock.own_waiters[attempt], longest_ttl = true, math.max(ttl, longest_ttl or 0)
   end
 end
-if longest_ttl then retain(lock, now + longest_ttl) end
+if longest_ttl then retain(lock, lock.now + longest_ttl) end
 find_holder(lock)
 grant_waiters(lock)
 finish(lock)

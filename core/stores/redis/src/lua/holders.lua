@@ -30,6 +30,14 @@ local function parse_thin(state)
     expires_at = tonumber(expires_at), lock_delay = tonumber(lock_delay), client = client }
 end
 
+-- Returns the time on the clock with which the lock's records were written. If its slot has migrated to
+-- a node whose clock is ahead, the stored times are behind that clock, whereas the state's ttl is right.
+local function lock_time(lock)
+  local state_expires_at = lock.thin and lock.thin.expires_at + ENDED_TOMBSTONE_TTL or lock.retained_until
+  local ttl = state_expires_at > 0 and call('PTTL', lock.state) or -1
+  return ttl < 0 and now or math.min(now, state_expires_at - ttl)
+end
+
 -- Reads a lock without changing it. `lock.thin` is its holder if it has the thin form.
 local function read_lock()
   local lock = { key = read_key(LAYOUT), own_waiters = {} }
@@ -40,6 +48,7 @@ local function read_lock()
   local values = call('MGET', lock.state, lock.last_token_key)
   lock.thin, lock.last_token = values[1] and parse_thin(values[1]), tonumber(values[2] or 0)
   lock.retained_until = not lock.thin and tonumber(call('HGET', lock.state, 'retained_until')) or 0
+  lock.now = lock_time(lock)
   return lock
 end
 
@@ -50,10 +59,10 @@ local function retain(lock, expires_at, index)
     lock.retained_until = expires_at + RETENTION
     call('HSET', lock.state, 'retained_until', int(lock.retained_until))
     for _, key in ipairs({ lock.state, lock.holders, lock.queue }) do
-      call('PEXPIRE', key, int(lock.retained_until - now))
+      call('PEXPIRE', key, int(lock.retained_until - lock.now))
     end
   elseif index then
-    call('PEXPIRE', index, int(lock.retained_until - now))
+    call('PEXPIRE', index, int(lock.retained_until - lock.now))
   end
 end
 
@@ -63,7 +72,7 @@ local function save_record(lock, holder)
     attempt .. ':lock_delay', holder.lock_delay, attempt .. ':provisional', holder.provisional and '1' or '0',
     attempt .. ':client', holder.client)
   call('ZADD', lock.holders, int(holder.expires_at), attempt)
-  retain(lock, math.max(holder.expires_at, now), lock.holders)
+  retain(lock, math.max(holder.expires_at, lock.now), lock.holders)
 end
 
 -- Reads a lock, and converts it to the full form.
@@ -83,14 +92,14 @@ local function use_token(lock, token)
 end
 
 local function has_tombstone(lock, id)
-  return tonumber(call('ZSCORE', lock.tombstones, id) or 0) > now
+  return tonumber(call('ZSCORE', lock.tombstones, id) or 0) > lock.now
 end
 
 local function put_tombstone(lock, id, expires_at)
-  if expires_at <= now then return end
-  call('ZREMRANGEBYSCORE', lock.tombstones, '-inf', int(now))
+  if expires_at <= lock.now then return end
+  call('ZREMRANGEBYSCORE', lock.tombstones, '-inf', int(lock.now))
   call('ZADD', lock.tombstones, 'GT', int(expires_at), id)
-  call('PEXPIRE', lock.tombstones, int(math.max(call('PTTL', lock.tombstones), px(expires_at))))
+  call('PEXPIRE', lock.tombstones, int(math.max(call('PTTL', lock.tombstones), px(expires_at - lock.now))))
 end
 
 -- Returns the count and capacity of a semaphore mode.
@@ -116,24 +125,25 @@ local function get_holder(lock, attempt, expires_at)
 end
 
 local function is_live(lock, holder)
-  return holder.mode and holder.expires_at > now and lock.key.value == key_value(holder)
+  return holder.mode and holder.expires_at > lock.now and lock.key.value == key_value(holder)
 end
 
-local function write_key(key, value, expires_at)
+local function write_key(key, value, duration)
   if key.value == value then
     -- PEXPIRE is allowed when memory is full, and permits the script's later writes.
-    call('PEXPIRE', key.name, int(math.max(call('PTTL', key.name), px(expires_at))))
+    call('PEXPIRE', key.name, int(math.max(call('PTTL', key.name), px(duration))))
   else
-    key.layout.write(key, value, int(px(expires_at)))
+    key.layout.write(key, value, int(px(duration)))
     key.value = value
   end
 end
 
 -- Adds or updates a holder. With `first_key_only`, it does not get the second key.
 local function save_holder(lock, holder, first_key_only)
+  local duration = holder.expires_at - lock.now
   local attempt = holder.attempt
-  write_key(lock.key, key_value(holder), holder.expires_at)
-  if lock.second_key and not first_key_only then write_key(lock.second_key, attempt, holder.expires_at) end
+  write_key(lock.key, key_value(holder), duration)
+  if lock.second_key and not first_key_only then write_key(lock.second_key, attempt, duration) end
   save_record(lock, holder)
   if not lock.holder or lock.holder.attempt == attempt or holder.expires_at < lock.holder.expires_at then
     lock.holder = holder
@@ -142,15 +152,15 @@ end
 
 -- Confirms and extends a lease, but never shortens it. `duration` includes the lock-delay.
 local function extend_lease(lock, holder, duration, lock_delay)
-  local deadline = math.max(holder.expires_at - holder.lock_delay, now + duration - lock_delay)
-  holder.expires_at = math.max(holder.expires_at, now + duration)
+  local deadline = math.max(holder.expires_at - holder.lock_delay, lock.now + duration - lock_delay)
+  holder.expires_at = math.max(holder.expires_at, lock.now + duration)
   holder.lock_delay, holder.provisional = holder.expires_at - deadline, false
   save_holder(lock, holder)
 end
 
 -- Returns a record for an attempt that the lock key names although the server has evicted its state.
 local function recover_holder(lock, attempt, token, client)
-  local expires_at = now + call('PTTL', lock.key.name) + 1
+  local expires_at = lock.now + call('PTTL', lock.key.name) + 1
   return { attempt = attempt, mode = 'exclusive', token = token, expires_at = expires_at, lock_delay = 0, client = client }
 end
 
@@ -179,7 +189,7 @@ local function finish(lock)
     key.vacated = false
   end
   if not lock.holder and lock.retained_until > 0 and call('EXISTS', lock.holders, lock.queue) == 0
-    and tonumber(call('HGET', lock.state, 'capacity_expires_at') or 0) <= now then
+    and tonumber(call('HGET', lock.state, 'capacity_expires_at') or 0) <= lock.now then
     call('DEL', lock.state)
     lock.retained_until = 0
   end
@@ -195,8 +205,8 @@ local function find_holder(lock)
     lock.holder = holder
     if not holder or is_live(lock, holder) then break end
     remove_holder(lock, holder)
-    put_tombstone(lock, holder.attempt, math.min(holder.expires_at, now) + ENDED_TOMBSTONE_TTL)
-    if holder.mode and holder.expires_at <= now then expired = holder end
+    put_tombstone(lock, holder.attempt, math.min(holder.expires_at, lock.now) + ENDED_TOMBSTONE_TTL)
+    if holder.mode and holder.expires_at <= lock.now then expired = holder end
   end
   if expired and not lock.holder then vacate(lock, key_value(expired)) end
 end
@@ -210,7 +220,7 @@ local function end_lease(lock, holder)
   lock.holder = nil
   if holder.mode ~= 'exclusive' then find_holder(lock) end
   if lock.holder then
-    call('PEXPIRE', lock.key.name, int(px(last_expiry(lock))))
+    call('PEXPIRE', lock.key.name, int(px(last_expiry(lock) - lock.now)))
   else
     vacate(lock, key_value(holder))
   end
@@ -249,7 +259,7 @@ local function end_if_incomplete(lock, attempt, may_complete)
   if may_complete and not second.value and (not holder or holder.provisional) then return false end
   local ended = first.value == attempt
   if holder then remove_holder(lock, holder) end
-  if ended then put_tombstone(lock, attempt, now + ENDED_TOMBSTONE_TTL) end
+  if ended then put_tombstone(lock, attempt, lock.now + ENDED_TOMBSTONE_TTL) end
   vacate(lock, attempt)
   return ended
 end

@@ -8,7 +8,7 @@ local lock = read_lock()
 local limit, only_attempt = next_number(), next_arg()
 
 local function describe(holder)
-  return { holder.mode, holder.token, holder.expires_at - now, holder.lock_delay, holder.provisional and 1 or 0,
+  return { holder.mode, holder.token, holder.expires_at - lock.now, holder.lock_delay, holder.provisional and 1 or 0,
     holder.client }
 end
 
@@ -17,7 +17,7 @@ if lock.thin then
   return { 0, {}, 0, {}, is_foreign(lock) and lock.key.value ~= lock.thin.attempt and foreign_ttl(lock) or -2 }
 end
 
-local holders, live = {}, int(now + 1)
+local holders, live = {}, int(lock.now + 1)
 for _, attempt in ipairs(call('ZRANGEBYSCORE', lock.holders, live, '+inf', 'LIMIT', 0, limit)) do
   local holder = get_holder(lock, attempt)
   if is_live(lock, holder) then
@@ -34,16 +34,16 @@ for _, entry in ipairs(entries) do
   local attempt = string.match(entry, ':(.*)')
   local fields = call('HMGET', lock.state, attempt .. ':expires_at', attempt .. ':backlog')
   local expires_at = tonumber(fields[1] or 0)
-  if expires_at > now then waiter_count = waiter_count + 1 + fields[2] end
-  if expires_at > now and #waiters < limit then
+  if expires_at > lock.now then waiter_count = waiter_count + 1 + fields[2] end
+  if expires_at > lock.now and #waiters < limit then
     local waiter = waiter_at(lock, entry)
     local score = tonumber(call('ZSCORE', lock.queue, entry) or 0)
     local priority = (waiter.mode == 'shared' and READER_SCORE or 0) - score
-    table.insert(waiters, { waiter.mode, expires_at - now, priority, waiter.client })
+    table.insert(waiters, { waiter.mode, expires_at - lock.now, priority, waiter.client })
   end
 end
 
 local last = call('ZRANGE', lock.holders, -1, -1)[1]
-local just_expired = last and lock.key.value == key_value(get_holder(lock, last)) and last_expiry(lock) <= now
+local just_expired = last and lock.key.value == key_value(get_holder(lock, last)) and last_expiry(lock) <= lock.now
 local foreign = is_foreign(lock) and not just_expired
 return { holder_count, holders, waiter_count, waiters, foreign and foreign_ttl(lock) or -2 }

@@ -10,6 +10,8 @@ local watchers_key = next_key()
 local last_token_key = next_key()
 local fields = call('HMGET', entry_key, 'version', 'expires_at')
 local last_version, expires_at = tonumber(fields[1] or 0), tonumber(fields[2] or 0)
+-- After a migration to a node whose clock is ahead, only the key's ttl is right.
+if expires_at > 0 then expires_at = math.max(expires_at, now + call('PTTL', entry_key)) end
 local version = (expires_at == 0 or expires_at > now) and last_version or 0
 
 local function respond(flag, with_value)

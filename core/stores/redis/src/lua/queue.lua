@@ -35,7 +35,7 @@ local function waiter_at(lock, entry) return get_waiter(lock, string.match(entry
 -- Returns the waiter of a queue entry, or removes the entry if that waiter is dead.
 local function live_waiter(lock, entry)
   local waiter = waiter_at(lock, entry)
-  if waiter and waiter.entry == entry and waiter.expires_at > now then return waiter end
+  if waiter and waiter.entry == entry and waiter.expires_at > lock.now then return waiter end
   if waiter and waiter.entry == entry then remove_waiter(lock, waiter) else call('ZREM', lock.queue, entry) end
 end
 
@@ -61,7 +61,7 @@ end
 -- A writer waits for the last reader, and a semaphore's waiter for the first permit.
 local function time_until_free(lock)
   if not lock.holder then return foreign_ttl(lock) end
-  return (lock.holder.mode == 'shared' and last_expiry(lock) or lock.holder.expires_at) - now
+  return (lock.holder.mode == 'shared' and last_expiry(lock) or lock.holder.expires_at) - lock.now
 end
 
 -- Readers share the token of the last writer.
@@ -78,24 +78,31 @@ local function add_holder(lock, holder, first_key_only)
   if holder.token > lock.last_token then use_token(lock, holder.token) end
 end
 
+-- Returns the number of a channel's subscribers, or nil if the server does not tell. The result of PUBLISH
+-- would also count a monitoring tool that has subscribed to a pattern.
+local function count_subscribers(channel) return redis.pcall('PUBSUB', 'NUMSUB', channel)[2] end
+
 -- Grants a lease to a waiter. Returns false if its client is not connected, in which case it keeps its
 -- position. A waiter without a channel polls, and finds the lease that way.
 local function hand_off(lock, waiter)
   local token, is_direct = token_for(lock, waiter.mode, tonumber(waiter.token_count)), waiter.direct_duration ~= '0'
   local grant = waiter.attempt .. ' ' .. int(token)
   if waiter.channel ~= '' then
+    if waiter.needs_subscriber == '1' and not lock.own_waiters[waiter.attempt] then
+      local subscribers = count_subscribers(waiter.channel)
+      if subscribers == 0 then return false end
+      is_direct = is_direct and subscribers ~= nil
+    end
     -- PUBLISH works on a replica. This write fails there, before the waiter is notified.
     call('ZREM', lock.queue, '')
     -- A direct grant is not confirmed, so it is announced only after its writes have succeeded.
-    local receivers = call('PUBLISH', waiter.channel, is_direct and '' or 'provisional ' .. grant)
-    local is_alive = receivers > 0 or waiter.needs_subscriber ~= '1' or lock.own_waiters[waiter.attempt]
-    if not is_alive then return false end
+    call('PUBLISH', waiter.channel, is_direct and '' or 'provisional ' .. grant)
   end
   remove_waiter(lock, waiter)
   lock.own_waiters[waiter.attempt] = nil
   add_holder(lock, {
     attempt = waiter.attempt, mode = waiter.mode, token = token, client = waiter.client, provisional = not is_direct,
-    expires_at = now + (is_direct and waiter.direct_duration or waiter.handoff_ttl),
+    expires_at = lock.now + (is_direct and waiter.direct_duration or waiter.handoff_ttl),
     lock_delay = is_direct and tonumber(waiter.direct_lock_delay) or 0,
   }, waiter.dual ~= DUAL)
   if is_direct then call('PUBLISH', waiter.channel, 'grant ' .. grant) end

@@ -1,11 +1,13 @@
--- Takes a rate limiter's permits, by the rules of the engine's recipes/rate_limiter/state.rs. Times are
--- microseconds. A denied request writes nothing, and neither does a peek.
+-- Takes a rate limiter's permits, by the rules of the engine's recipes/rate_limiter/state.rs and
+-- clock.rs. Times are microseconds. A peek writes nothing, and neither does a denied request, unless it
+-- finds that the clock has stepped back.
 --
 -- The key is a hash with the fields of `State`. The log's entries are the fields `first` to `last`,
 -- each `<time> <weight>`.
 --
 -- Returns {'allowed' or 'denied', remaining, retry after} or {'conflict', algorithm, window}.
 local MAX_WAIT = 365 * 24 * 3600 * 1000000
+local MAX_LAG = 3000000
 
 local key = next_key()
 local algorithm = next_arg()
@@ -19,7 +21,7 @@ local slots = next_number()
 local retention_ms = next_number()
 local operation = next_arg()
 
-local state = call('HMGET', key, 'algorithm', 'window', 'at', 'used', 'ids', 'first', 'last')
+local state = call('HMGET', key, 'algorithm', 'window', 'at', 'used', 'ids', 'first', 'last', 'offset')
 if operation == 'reset' then
   if state[1] then call('DEL', key) end
   return { 'allowed', capacity, 0 }
@@ -29,7 +31,12 @@ if state[1] and (state[1] ~= algorithm or tonumber(state[2]) ~= window) then
 end
 local previous, used, ids = tonumber(state[3] or 0), tonumber(state[4] or 0), state[5] or ''
 local oldest, last = tonumber(state[6] or 1), tonumber(state[7] or 0)
-local first, at, sliding = oldest, math.max(now_us, previous), algorithm == 'sliding_window'
+local offset = now_us < previous and tonumber(state[8]) or 0
+if now_us + offset + MAX_LAG < previous then
+  offset = previous - now_us
+  if operation == 'take' then call('HSET', key, 'offset', int(offset)) end
+end
+local first, at, sliding = oldest, math.max(now_us + offset, previous), algorithm == 'sliding_window'
 
 local function entry(index)
   local admitted_at, permits = string.match(call('HGET', key, int(index)), '(%d+) (%d+)')
@@ -62,7 +69,7 @@ if excess > 0 then
       if excess <= 0 then break end
     end
   end
-  return respond('denied', wait + math.min(at - now_us, window))
+  return respond('denied', wait + math.min(at - now_us - offset, window))
 end
 
 if operation == 'peek' then return respond('allowed', 0) end
@@ -78,7 +85,7 @@ if sliding then
   end
   log = { 'first', int(first), 'last', int(last), int(last), int(at) .. ' ' .. int(permits) }
 end
-call('HSET', key, 'algorithm', algorithm, 'window', int(window), 'at', int(at),
+call('HSET', key, 'algorithm', algorithm, 'window', int(window), 'at', int(at), 'offset', int(offset),
   'used', string.format('%.17g', used), 'ids', string.sub(id .. ids, 1, max_ids_length), unpack(log))
 local idle_after = sliding and window or used * window / limit
 call('PEXPIRE', key, int(math.ceil(idle_after / 1000) + retention_ms))

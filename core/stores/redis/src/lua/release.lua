@@ -3,7 +3,7 @@
 local lock = load_lock()
 local attempt, tombstone_ttl = next_arg(), next_number()
 
-put_tombstone(lock, attempt, now + tombstone_ttl)
+put_tombstone(lock, attempt, lock.now + tombstone_ttl)
 end_if_incomplete(lock, attempt)
 find_holder(lock)
 

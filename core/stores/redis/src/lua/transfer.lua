@@ -24,13 +24,13 @@ if client == '' then
   client = string.gsub(source.client, ',"owner":"%x+"}$', '}')
 end
 remove_holder(lock, source)
-put_tombstone(lock, from, now + ENDED_TOMBSTONE_TTL)
+put_tombstone(lock, from, lock.now + ENDED_TOMBSTONE_TTL)
 local count = permits(source.mode)
 if count then call('HINCRBY', lock.state, 'permits', int(count)) end
 save_holder(lock, {
-  attempt = to, mode = source.mode, token = source.token, expires_at = now + duration, lock_delay = lock_delay,
+  attempt = to, mode = source.mode, token = source.token, expires_at = lock.now + duration, lock_delay = lock_delay,
   client = client,
 })
 -- A shared lock key may now expire earlier.
-call('PEXPIRE', lock.key.name, int(px(last_expiry(lock))))
+call('PEXPIRE', lock.key.name, int(px(last_expiry(lock) - lock.now)))
 return source.token

@@ -2,7 +2,8 @@
 //!
 //! 1. **Vote.** Each node whose key is free reserves it briefly, and proposes a fencing token above
 //!    the last one that it has stored.
-//! 2. **Confirm.** If a majority has voted, the client sends the highest proposal to the voters. Each
+//! 2. **Confirm.** If a majority has voted, the client sends the highest proposal to the voters, or the
+//!    time that a majority's clocks have reached if that is higher. Each voter
 //!    checks it against its last token, stores it, and extends the key to the full ttl.
 //!
 //! The lease is granted once a majority has confirmed. Any two majorities share a node, so there is
@@ -76,13 +77,15 @@ impl RedlockStore {
         let sent = self.env.now();
         let mut ballot = Ballot::send(&self.nodes, self.call(&self.scripts.vote, &lease, vote));
         let is_decided = |tally: &Tally<'_>| {
-            tally.is_majority(tally.count(Reply::is_vote).max(tally.count(Reply::is_busy)))
+            let has_votes = tally.is_majority(tally.count(Reply::is_vote));
+            (has_votes && self.nodes.clocks_agree())
+                || tally.is_majority(tally.count(Reply::is_busy))
         };
         let votes = ballot.tally(is_decided).await;
         if let Some(held) = votes.lease() {
             return Ok(self.grant(&lease, &ballot, held, sent));
         }
-        let token = choose_token(&votes);
+        let token = choose_token(&votes, self.nodes.clock_us().unwrap_or(0));
         if let Some(token) = token {
             let sent = self.env.now();
             let confirm = self.call(&self.scripts.confirm, &lease, (terms, token));
@@ -109,8 +112,8 @@ impl RedlockStore {
         held: &NodeLease,
         sent: BootTime,
     ) -> TryAcquire {
-        ballot.follow_up(self.repair(lease, held), needs_repair);
         let valid_until = lease_deadline(sent, lease.ttl);
+        ballot.follow_up(self.repair(lease, held, Some(valid_until)), needs_repair);
         TryAcquire::Granted(Grant::new(Some(held.token), self.env.now(), valid_until))
     }
 
@@ -121,13 +124,14 @@ impl RedlockStore {
 }
 
 /// Returns the token to confirm, if a majority has voted. A repeated request keeps its token.
-fn choose_token(tally: &Tally<'_>) -> Option<u64> {
+fn choose_token(tally: &Tally<'_>, clock_us: u64) -> Option<u64> {
     let proposals = tally.replies.iter().filter_map(|reply| match reply {
         Reply::Vote { token, confirmed } => Some((*confirmed, *token)),
         Reply::Held(offered) => Some((false, offered.token)),
         _ => None,
     });
-    let (_, token) = proposals.max()?;
+    let (confirmed, token) = proposals.max()?;
+    let token = if confirmed { token } else { token.max(clock_us) };
     tally.is_majority(tally.count(Reply::is_vote)).then_some(token)
 }
 

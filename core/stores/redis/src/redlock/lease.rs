@@ -2,7 +2,7 @@
 
 use leasehold_engine::raw::limits::TOMBSTONE_TTL;
 use leasehold_engine::raw::{
-    Grant, LeaseRef, ReleaseResponse, RenewResponse, TransferRequest, lease_deadline,
+    BootTime, Grant, LeaseRef, ReleaseResponse, RenewResponse, TransferRequest, lease_deadline,
 };
 use leasehold_engine::{LostReason, Result};
 
@@ -17,12 +17,14 @@ impl RedlockStore {
     pub(super) async fn renew_one(&self, lease: &LeaseRef) -> Result<RenewResponse> {
         self.capabilities.ensure_within_max_ttl("ttl", lease.ttl, &lease.name)?;
         let role = ConnectionRole::Renewal;
+        let valid_until = lease_deadline(self.env.now(), lease.ttl);
         let renew = self.call(&self.scripts.renew, lease, durations(lease));
         let ballot = Ballot::send(&self.nodes, Call { role, ..renew });
         let tally = ballot.tally(is_decided).await;
         if !tally.is_lost() {
             let held = tally.lease().or(tally.newest_copy()).ok_or_else(|| tally.error())?;
-            let repairs = ballot.follow_up(Call { role, ..self.repair(lease, held) }, needs_repair);
+            let repair = self.repair(lease, held, tally.lease().map(|_| valid_until));
+            let repairs = ballot.follow_up(Call { role, ..repair }, needs_repair);
             // If one node of a bare majority has failed, the copies make up a new majority.
             if tally.lease().is_none() {
                 let repaired = repairs.tally(is_decided).await;
@@ -52,7 +54,7 @@ impl RedlockStore {
         // A node that has missed the transfer keeps the old id, which no later release names.
         let previous = LeaseRef { attempt_id: *from, ..to.clone() };
         ballot.follow_up(self.release_call(&previous), Result::is_err);
-        ballot.follow_up(self.repair(to, held), needs_repair).linger().await;
+        ballot.follow_up(self.repair(to, held, Some(valid_until)), needs_repair).linger().await;
         Ok(Some(Grant::new(Some(held.token), self.env.now(), valid_until)))
     }
 
@@ -78,11 +80,21 @@ impl RedlockStore {
     /// Returns the call that copies a lease to a node. Without it, a lease that was won by a bare
     /// majority would not survive the failure of one node.
     ///
-    /// A delayed copy cannot revive a lease that had a successor, because a majority then stores a
-    /// higher fencing token and rejects it. So does a node that has since granted another lock of the
-    /// same hash slot, which leaves the lease on the nodes that have it.
-    pub(super) fn repair(&self, lease: &LeaseRef, held: &NodeLease) -> Call {
-        self.call(&self.scripts.repair, lease, (durations(lease), held.token, &held.client))
+    /// `valid_until` is the lease's deadline, if a majority has just confirmed it. Until then it has no
+    /// successor, so any node may store the copy. Otherwise a node rejects it if it has stored a higher
+    /// fencing token, which may also be that of another lock in the same hash slot.
+    pub(super) fn repair(
+        &self,
+        lease: &LeaseRef,
+        held: &NodeLease,
+        valid_until: Option<BootTime>,
+    ) -> Call {
+        let on_nodes = |(clock_us, until): (u64, BootTime)| {
+            clock_us + until.since(self.env.now()).as_micros() as u64
+        };
+        let current_until = self.nodes.clock_us().zip(valid_until).map_or(0, on_nodes);
+        let copy = (durations(lease), held.token, &held.client, current_until);
+        self.call(&self.scripts.repair, lease, copy)
     }
 }
 

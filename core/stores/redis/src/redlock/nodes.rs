@@ -22,6 +22,8 @@ use crate::{ConnectionRole, Standalone, TcpConnector, Transport};
 /// A node that takes longer counts as failed. This delays a caller only if the other nodes
 /// disagree, so it can be generous. Both phases of an acquire fit in the client's request timeout.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Clocks that are closer than this agree.
+const MAX_SKEW_US: u64 = 1_000_000;
 
 /// One script call, which can be sent to any node.
 pub(super) struct Call {
@@ -134,15 +136,31 @@ impl Nodes {
         response
     }
 
-    /// Returns a time in microseconds that the fastest of the nodes' clocks has reached, if one has
-    /// replied. It allows for the same drift as a lease's deadline does.
+    /// Returns a time in microseconds that the clocks of a majority have reached, if so many have
+    /// replied. The clocks of a minority therefore cannot move it ahead.
     pub(super) fn clock_us(&self) -> Option<u64> {
+        self.clocks_us().into_iter().nth_back(self.count() / 2)
+    }
+
+    /// Returns whether the clocks of a majority are known, and are close to each other. Otherwise
+    /// [`clock_us`](Self::clock_us) may be the time of a node that is behind.
+    pub(super) fn clocks_agree(&self) -> bool {
+        let agree = |majority: &[u64]| majority[majority.len() - 1] - majority[0] <= MAX_SKEW_US;
+        self.clocks_us().windows(self.count() / 2 + 1).any(agree)
+    }
+
+    /// Returns the times that the nodes' clocks have reached, in ascending order. It allows for the same
+    /// drift as a lease's deadline does.
+    fn clocks_us(&self) -> Vec<u64> {
         let now = self.env.now();
         let advanced = |(clock_us, received): (u64, BootTime)| {
             let elapsed = now.since(received);
             clock_us + (elapsed - elapsed / 1000).as_micros() as u64
         };
-        lock(&self.seen).iter().filter_map(|seen| seen.clock.map(advanced)).max()
+        let mut clocks: Vec<_> =
+            lock(&self.seen).iter().filter_map(|seen| seen.clock.map(advanced)).collect();
+        clocks.sort_unstable();
+        clocks
     }
 
     fn record(&self, index: usize, report: &Report<'_>) {

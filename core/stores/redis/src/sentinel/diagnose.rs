@@ -33,8 +33,9 @@ async fn check_witness(service: &Service, witness: &Witness) -> Option<Finding> 
     let error = service.ask(witness).await.err()?;
     let fix = match witness {
         Witness::Listed(_) => "check its address, and that it is running and reachable",
+        Witness::Primary(_) => "allow the URL's user to run INFO",
         _ => {
-            "make it reachable with the URL's credentials, translate its address with address_map, \
+            "make it reachable with the URL's credentials, allow INFO on a replica, translate its address with address_map, \
              or run SENTINEL RESET on each Sentinel if it is gone for good"
         }
     };

@@ -1,10 +1,10 @@
-//! Asks one Sentinel or replica what it knows about the primary.
+//! Asks one Sentinel or server what it knows about the primary.
 
 use leasehold_engine::{Error, ErrorKind, Result};
 use redis::{Value, cmd};
 
 use crate::codec::{decode, list, text};
-use crate::transport::query;
+use crate::diagnose::read_info;
 use crate::{Address, ConnectionRole, Transport};
 
 /// A Sentinel pings each server once a second, so it has missed a reply after this time.
@@ -32,6 +32,22 @@ pub(super) struct View {
     pub(super) hides_replicas: bool,
     /// Whether it has lost contact with the primary, but reaches a replica that it could promote.
     pub(super) expects_failover: bool,
+}
+
+/// What the primary or a replica says about replication.
+#[derive(Clone, Debug)]
+pub(super) struct Replication {
+    /// Identifies the primary's history, which its replicas share. A promotion starts a new one.
+    pub(super) id: String,
+    /// The replicas that are connected to this server.
+    pub(super) replicas: Vec<Address>,
+}
+
+/// The response of a witness.
+#[derive(Clone, Debug)]
+pub(super) enum Report {
+    Sentinel(View),
+    Server(Replication),
 }
 
 /// Reads a Sentinel's view of `service`, in one round trip.
@@ -70,13 +86,33 @@ pub(super) async fn read_view(sentinel: &dyn Transport, service: &str) -> Result
     })
 }
 
-/// Fails if a replica has been promoted. Unlike `ROLE` and `INFO`, `HELLO` needs no permission.
-pub(super) async fn ensure_replica(replica: &dyn Transport) -> Result<()> {
-    let hello = query(replica, cmd("HELLO")).await?;
-    if field(&hello, "role") == Some("replica") {
-        return Ok(());
-    }
-    Err(Error::new(ErrorKind::StoreUnavailable, "it acts as a primary"))
+/// Reads a server's place in replication. It fails unless the server is a primary if `as_primary`, and
+/// otherwise a replica that is connected to its primary.
+pub(super) async fn read_replication(
+    server: &dyn Transport,
+    as_primary: bool,
+) -> Result<Replication> {
+    let info = read_info(server, Some("replication")).await?;
+    let field = |name| info.get(name).map_or("", String::as_str);
+    let problem = match (field("role"), field("master_replid")) {
+        (_, "") => "it reports no replication id",
+        ("master", _) if !as_primary => "it acts as a primary",
+        ("slave", _) if as_primary => "it acts as a replica",
+        ("slave", _) if field("master_link_status") != "up" => "it is not connected to a primary",
+        (_, id) => {
+            let lines = (0..).map_while(|index| info.get(&format!("slave{index}")));
+            let replicas = lines.filter_map(|line| replica_address(line)).collect();
+            return Ok(Replication { id: id.to_owned(), replicas });
+        }
+    };
+    Err(Error::new(ErrorKind::StoreUnavailable, problem))
+}
+
+/// Parses `ip=10.0.0.2,port=6379,state=online,…`. A client that only fetches a snapshot has port 0.
+fn replica_address(line: &str) -> Option<Address> {
+    let field = |prefix| line.split(',').find_map(|field| field.strip_prefix(prefix));
+    let port = field("port=")?.parse().ok().filter(|port| *port > 0)?;
+    Some((field("ip=")?.to_owned(), port))
 }
 
 /// Returns an entry of a map.

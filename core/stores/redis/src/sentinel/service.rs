@@ -14,7 +14,7 @@ use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::report::{View, ensure_replica, read_view};
+use super::report::{Report, read_replication, read_view};
 use super::witnesses::{HEDGE_DELAY, Witness, Witnesses};
 use crate::discovery::{Discovery, REFRESH_INTERVAL, REFRESH_TIMEOUT, Refresh};
 use crate::url::format_address;
@@ -93,9 +93,7 @@ impl Service {
             self.state().demand = Some((started, max_age));
         }
         let since = started.before(max_age);
-        let confirmed = |witnesses: &Witnesses| {
-            witnesses.confirmed_at(self.env.now()).filter(|at| *at >= since)
-        };
+        let confirmed = |witnesses: &Witnesses| witnesses.confirmed_at().filter(|at| *at >= since);
         let confirmed_at = self.poll_until(since, confirmed).await?;
         let age = started.since(confirmed_at.ok_or_else(|| self.unconfirmed_error())?);
         if age > max_age / 2 {
@@ -133,12 +131,16 @@ impl Service {
     }
 
     /// Sends one request to a witness.
-    pub(super) async fn ask(&self, witness: &Witness) -> Result<Option<View>> {
+    pub(super) async fn ask(&self, witness: &Witness) -> Result<Report> {
         let transport = self.transport(witness)?;
         let request = async {
             match witness {
-                Witness::Replica(_) => ensure_replica(&*transport).await.map(|()| None),
-                _ => read_view(&*transport, &self.settings.name).await.map(Some),
+                Witness::Listed(_) | Witness::Discovered(_) => {
+                    read_view(&*transport, &self.settings.name).await.map(Report::Sentinel)
+                }
+                Witness::Primary(_) | Witness::Replica(_) => {
+                    read_replication(&*transport, !witness.is_replica()).await.map(Report::Server)
+                }
             }
         };
         let response = timeout_at(&self.env, self.env.now() + REFRESH_TIMEOUT, request).await;
@@ -183,7 +185,7 @@ impl Service {
     /// Starts the requests that are due.
     fn poll(self: &Arc<Self>, since: BootTime) {
         let sent = self.env.now();
-        let selected = |witness: &Witness| self.settings.confirm_primary || !witness.is_replica();
+        let selected = |witness: &Witness| self.settings.confirm_primary || witness.is_sentinel();
         let witnesses = self.state().witnesses.begin_requests(sent, since, selected);
         for witness in witnesses {
             let service = Arc::clone(self);
@@ -196,7 +198,7 @@ impl Service {
 
     /// Applies a response. The connections to a replaced primary are closed in the same step, so that
     /// no request reaches it with its successor's confirmation.
-    fn record(&self, witness: &Witness, sent: BootTime, result: Result<Option<View>>) {
+    fn record(&self, witness: &Witness, sent: BootTime, result: Result<Report>) {
         let mut guard = self.state();
         let State { witnesses, transports, connector, replaced, .. } = &mut *guard;
         let previous = witnesses.primary().map(|primary| primary.address.clone());
@@ -229,7 +231,7 @@ impl Service {
         let url = self.url.server(witness.address());
         let redacted_url = url.to_string();
         let connector = Arc::new(TcpConnector::new(url));
-        if witness.is_replica() {
+        if !witness.is_sentinel() {
             let mode = ServerMode::Replica;
             let config = RedisConfig { mode, database: 0, redacted_url, ..self.config.clone() };
             return Standalone::new(connector, &self.env, &config);

@@ -1,9 +1,23 @@
-//! Chooses the primary from what the Sentinels and replicas report, and records when it was confirmed.
+//! Chooses the primary from what the Sentinels and servers report, and records when it was confirmed.
 //!
-//! A failover needs the votes of a majority of all Sentinels, and promotes a replica. A primary is
-//! therefore *confirmed* if such a majority names it, or if every replica is still a replica. Either
-//! is enough, so that the loss of only the Sentinels, or of only replicas, ends no lease. A report
-//! counts from the time its request was sent.
+//! A primary is *confirmed* at time t if no failover had replaced it by then. A failover needs the
+//! votes of a majority of all Sentinels, and promotes a server that they have seen as a replica of the
+//! primary. Either of these therefore confirms it, from the time the earliest request was sent:
+//!
+//! 1. A majority of all Sentinels name it.
+//! 2. Every replica that the Sentinels or the primary have listed still follows it: the replica has the
+//!    primary's replication id, and is connected. A promoted replica has a new id, and passes it on to
+//!    those that follow it. The primary is asked in the same round, because a new replica is attached to
+//!    it before a Sentinel can know of that replica.
+//!
+//! Either is enough, so that the loss of only the Sentinels, or of only replicas, ends no lease. The
+//! argument assumes that:
+//!
+//! * a Sentinel that voted for a failover learns its result, which normally takes up to 2 s;
+//! * no replica is attached, found by the Sentinels and detached again between two of this client's
+//!   rounds, which are at most 5 s apart;
+//! * a client that has never reached a majority hears from a Sentinel that knows all replicas. One that
+//!   was set up during a partition may not, so its word that there are none does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +26,7 @@ use std::time::Duration;
 use leasehold_engine::raw::BootTime;
 use leasehold_engine::{Error, Result};
 
-use super::report::{Primary, View};
+use super::report::{Primary, Replication, Report, View};
 use crate::Address;
 use crate::discovery::REFRESH_TIMEOUT;
 use crate::url::format_address;
@@ -29,17 +43,25 @@ pub(super) enum Witness {
     Listed(Address),
     /// A Sentinel that another one has named.
     Discovered(Address),
+    Primary(Address),
     Replica(Address),
 }
 
 impl Witness {
     pub(super) fn address(&self) -> &Address {
-        let (Self::Listed(address) | Self::Discovered(address) | Self::Replica(address)) = self;
+        let (Self::Listed(address)
+        | Self::Discovered(address)
+        | Self::Primary(address)
+        | Self::Replica(address)) = self;
         address
     }
 
     pub(super) fn is_listed(&self) -> bool {
         matches!(self, Self::Listed(_))
+    }
+
+    pub(super) fn is_sentinel(&self) -> bool {
+        matches!(self, Self::Listed(_) | Self::Discovered(_))
     }
 
     pub(super) fn is_replica(&self) -> bool {
@@ -49,7 +71,11 @@ impl Witness {
 
 impl fmt::Display for Witness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let role = if self.is_replica() { "replica" } else { "Sentinel" };
+        let role = match self {
+            Self::Listed(_) | Self::Discovered(_) => "Sentinel",
+            Self::Primary(_) => "primary",
+            Self::Replica(_) => "replica",
+        };
         write!(f, "{role} {}", format_address(self.address()))
     }
 }
@@ -64,8 +90,8 @@ struct Status {
     error: Option<Error>,
     /// When the last successful request was sent.
     reported_at: Option<BootTime>,
-    /// Its result, if the witness is a Sentinel.
-    view: Option<View>,
+    /// Its result.
+    report: Option<Report>,
 }
 
 /// What a client knows about a service.
@@ -151,42 +177,44 @@ impl Witnesses {
         self.statuses.values().all(|status| !status.in_flight && status.asked_at >= Some(since))
     }
 
-    /// Records the result of a request that was sent at `sent`. A replica has no view.
+    /// Records the result of a request that was sent at `sent`.
     pub(super) fn record(
         &mut self,
         witness: &Witness,
         sent: BootTime,
         now: BootTime,
-        result: Result<Option<View>>,
+        result: Result<Report>,
     ) {
         let Some(status) = self.statuses.get_mut(witness) else { return };
         status.in_flight = false;
         match result {
-            Ok(view) => {
+            Ok(report) => {
                 status.error = None;
                 status.reported_at = Some(sent);
-                status.view = view;
+                status.report = Some(report);
             }
             Err(error) => status.error = Some(error),
         }
         self.update(now);
+        // Only the Sentinels remove a replica, because they can promote one that is detached.
+        if matches!(witness, Witness::Primary(_)) {
+            for replica in self.attached_replicas(now) {
+                self.statuses.entry(replica).or_default();
+            }
+        }
     }
 
     /// Returns when the current primary was last known not to have been replaced.
-    pub(super) fn confirmed_at(&self, now: BootTime) -> Option<BootTime> {
+    pub(super) fn confirmed_at(&self) -> Option<BootTime> {
         let by_sentinels = self.named_by_majority(|_, _| true);
-        if self.has_replicas() {
-            return by_sentinels.max(self.confirmed_by_replicas());
-        }
-        // A primary without replicas cannot be replaced. A minority's word for that is not enough,
-        // because a Sentinel that was started during a partition has never seen the replicas.
-        by_sentinels.map(|_| now)
+        let knows_replicas = self.has_replicas() || by_sentinels.is_some();
+        by_sentinels.max(self.confirmed_by_replicas().filter(|_| knows_replicas))
     }
 
     /// Returns whether a majority of all Sentinels is about to replace the primary.
     pub(super) fn expects_failover(&self, now: BootTime) -> bool {
         let expects = |_: &Witness, status: &Status| {
-            status.is_recent(now) && status.view.as_ref().is_some_and(|view| view.expects_failover)
+            status.is_recent(now) && status.view().is_some_and(|view| view.expects_failover)
         };
         self.named_by_majority(expects).is_some()
     }
@@ -195,7 +223,7 @@ impl Witnesses {
     fn named_by_majority(&self, selected: impl Fn(&Witness, &Status) -> bool) -> Option<BootTime> {
         let mut by_sentinel = BTreeMap::new();
         for (witness, status) in &self.statuses {
-            if let Some(view) = &status.view
+            if let Some(view) = status.view()
                 && let Some(identity) = identity(witness, view)
                 && Some(&view.primary) == self.primary.as_ref()
                 && selected(witness, status)
@@ -213,8 +241,23 @@ impl Witnesses {
         if self.has_hidden_replicas {
             return None;
         }
-        let replicas = self.statuses.iter().filter(|(witness, _)| witness.is_replica());
-        replicas.map(|(_, status)| status.reported_at).min().flatten()
+        let id = &self.primary_status()?.replication()?.id;
+        let followed_at = |status: &Status| {
+            status.reported_at.filter(|_| status.replication().is_some_and(|it| it.id == *id))
+        };
+        let servers = self.statuses.iter().filter(|(witness, _)| !witness.is_sentinel());
+        servers.map(|(_, status)| followed_at(status)).min().flatten()
+    }
+
+    fn primary_status(&self) -> Option<&Status> {
+        self.statuses.get(&Witness::Primary(self.primary.as_ref()?.address.clone()))
+    }
+
+    /// Returns the replicas that the primary has recently listed.
+    fn attached_replicas(&self, now: BootTime) -> Vec<Witness> {
+        let report =
+            self.primary_status().filter(|it| it.is_recent(now)).and_then(Status::replication);
+        report.iter().flat_map(|it| &it.replicas).cloned().map(Witness::Replica).collect()
     }
 
     /// Switches to the primary with the highest epoch. Only a majority of all Sentinels can go back
@@ -222,7 +265,7 @@ impl Witnesses {
     fn update(&mut self, now: BootTime) {
         let recent = self.statuses.iter().filter(|(_, status)| status.is_recent(now));
         let views: Vec<_> = recent
-            .filter_map(|(witness, status)| Some((witness.clone(), status.view.clone()?)))
+            .filter_map(|(witness, status)| Some((witness.clone(), status.view()?.clone())))
             .collect();
         let rank = |primary: &&Primary| {
             let votes = views.iter().filter(|(_, view)| view.primary == **primary).count();
@@ -245,18 +288,19 @@ impl Witnesses {
         if is_authoritative {
             self.primary = Some(newest.clone());
         }
-        self.update_members(&views, is_authoritative);
+        self.update_members(&views, is_authoritative, now);
     }
 
     /// Adds the servers that `views` name. It removes the others only if the views are
     /// `authoritative`, because a Sentinel that has just started may know none of them.
-    fn update_members(&mut self, views: &[(Witness, View)], authoritative: bool) {
+    fn update_members(&mut self, views: &[(Witness, View)], authoritative: bool, now: BootTime) {
         let Some(primary) = &self.primary else { return };
         if authoritative {
             self.sentinel_count = self.listed_count;
             self.has_hidden_replicas = false;
         }
-        let mut members = BTreeSet::new();
+        let mut members = BTreeSet::from_iter(self.attached_replicas(now));
+        members.insert(Witness::Primary(primary.address.clone()));
         for (witness, view) in views {
             let is_unlisted =
                 |address: &&Address| !self.contains(&Witness::Listed((*address).clone()));
@@ -287,6 +331,20 @@ fn identity(witness: &Witness, view: &View) -> Option<String> {
 }
 
 impl Status {
+    fn view(&self) -> Option<&View> {
+        match &self.report {
+            Some(Report::Sentinel(view)) => Some(view),
+            _ => None,
+        }
+    }
+
+    fn replication(&self) -> Option<&Replication> {
+        match &self.report {
+            Some(Report::Server(replication)) => Some(replication),
+            _ => None,
+        }
+    }
+
     fn is_recent(&self, now: BootTime) -> bool {
         self.error.is_none() && self.reported_at >= Some(now.before(REFRESH_TIMEOUT))
     }

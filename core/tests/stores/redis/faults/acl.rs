@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold::raw::ReleaseResponse::{Failed, Released};
 use leasehold::raw::queue::{AcquireResponse, QueueBackend};
 use leasehold::raw::{
     AcquireRequest, BatchMode, Env, InspectQuery, LeaseRef, QueueOptions, RenewResponse,
@@ -52,7 +53,8 @@ fn documented_acl_is_minimal(fixture: &Fixture<'_>) {
         let permanent_key = fixture.server.admin(&["EVAL", FIND_PERMANENT_KEY, "0"]).text();
         assert_eq!(permanent_key, "", "without {command} a key has no expiry");
     }
-    assert!(unneeded.is_empty(), "{unneeded:?} are not needed");
+    // Without this one, a hand-off takes another round trip, and a dead waiter is not skipped at once.
+    assert_eq!(unneeded, ["+pubsub|numsub"], "rules that are not needed");
     for (rule, replacement) in [("~*", "~other:*"), ("&*leasehold:*", "&other:*")] {
         let error = run_with_acl(fixture, &env, &MINIMAL_ACL.replace(rule, replacement))
             .expect_err(&format!("{rule} should be required"));
@@ -113,7 +115,9 @@ fn denied_key_does_not_affect_other_locks(fixture: &Fixture<'_>) {
         renewed.iter().map(|response| matches!(response, RenewResponse::Renewed { .. }));
     assert_eq!(succeeded.collect::<Vec<_>>(), [true, false, true]);
     assert_eq!(renewed[1], RenewResponse::Failed);
-    let error = block_on(store.release(&leases, None)).expect_err("one key is denied");
+    let released = block_on(store.release(&leases, None)).expect("release");
+    assert_eq!(released, [Released, Failed, Released]);
+    let error = block_on(store.release(&leases[1..2], None)).expect_err("the key is denied");
     assert!(error.message().contains("docs/redis.md"), "{error}");
     let free = ["allowed 1", "allowed 2"].map(|name| try_request(&env, name));
     let responses =

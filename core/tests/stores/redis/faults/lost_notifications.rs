@@ -3,9 +3,9 @@
 
 use leasehold::raw::BootTime;
 use leasehold::{Client, Lease, block_on};
-use leasehold_testkit::proxy::{Action, Direction};
+use leasehold_testkit::proxy::{Action, Direction, Selector};
 
-use super::fixture::{Fixture, LONG_TTL, Test, eventually, now, report, test};
+use super::fixture::{Fixture, LONG_TTL, TIMEOUT, Test, eventually, now, report, test};
 
 pub(super) const TESTS: &[Test] = &[
     test("heartbeat_finds_grant_with_a_client_per_lock", |fixture| {
@@ -18,6 +18,8 @@ pub(super) const TESTS: &[Test] = &[
         "heartbeat_finds_grant_after_dead_connection",
         heartbeat_finds_grant_after_dead_connection,
     ),
+    test("pattern_subscriber_does_not_stand_for_a_waiter", pattern_subscriber_is_not_a_waiter),
+    test("renewal_finds_the_other_dead_connection", renewal_finds_the_other_dead_connection),
 ];
 
 /// The number of locks that are handed off in each round.
@@ -108,4 +110,36 @@ fn heartbeat_finds_grant_after_dead_connection(fixture: &Fixture<'_>) {
         assert!(next.is_held() && next.fencing_token().unwrap() > lease.fencing_token().unwrap());
         report(&format!("granted {elapsed:.1?} after the release"));
     });
+}
+
+/// A server that does not tell the subscribers apart grants a provisional lease, which soon expires.
+fn pattern_subscriber_is_not_a_waiter(fixture: &Fixture<'_>) {
+    let mut monitor = fixture.server.connect(TIMEOUT).expect("connect");
+    monitor.query(&["PSUBSCRIBE", "*"]).expect("subscribe");
+    let channels = || fixture.server.admin(&["PUBSUB", "CHANNELS"]).list().len();
+    for (name, permission) in [("counted", "+pubsub"), ("denied", "-pubsub")] {
+        fixture.proxy.accept_connections();
+        let lease = fixture.other.lock(name).acquire_blocking().expect("acquire");
+        let client = fixture.new_client();
+        let mut wait = leasehold_testkit::ManualPoller::new(client.lock(name).acquire());
+        crate::support::eventually("the waiter is queued", || {
+            wait.poll().is_pending() && fixture.has_queue(name)
+        });
+        fixture.proxy.refuse_connections();
+        fixture.proxy.reset(Selector::All);
+        eventually("the waiter is disconnected", || channels() == 1);
+        fixture.server.admin(&["ACL", "SETUSER", "default", permission]);
+        block_on(lease.release());
+        let holder = block_on(fixture.other.inspect(name)).expect("inspect").holder;
+        assert!(holder.is_none_or(|it| it.provisional && name == "denied"), "{name}");
+    }
+}
+
+fn renewal_finds_the_other_dead_connection(fixture: &Fixture<'_>) {
+    let lease = fixture.client.lock("moved").ttl(LONG_TTL).acquire_blocking().expect("acquire");
+    block_on(lease.extend(LONG_TTL)).expect("renew");
+    fixture.blackhole_connections();
+    eventually("a renewal succeeds", || block_on(lease.extend(LONG_TTL)).is_ok());
+    eventually("both connections were closed", || fixture.proxy.stats().open() <= 1);
+    assert_eq!(block_on(lease.release()), leasehold::ReleaseStatus::Released);
 }

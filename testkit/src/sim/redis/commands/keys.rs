@@ -22,6 +22,7 @@ pub(super) static COMMANDS: &[Command] = &[
     Command { name: "scan", arity: -2, handler: scan },
     Command { name: "time", arity: 1, handler: time },
     Command { name: "publish", arity: 3, handler: publish },
+    Command { name: "pubsub", arity: 3, handler: count_subscribers },
     Command { name: "ping", arity: -1, handler: ping },
     Command { name: "echo", arity: 2, handler: echo },
     Command { name: "flushall", arity: -1, handler: flush },
@@ -207,6 +208,12 @@ fn time(engine: &mut Engine, _: &[Vec<u8>]) -> Result<Reply, Reply> {
 
 fn publish(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     Ok(Reply::Int(engine.publish(&args[1], &args[2])))
+}
+
+/// `PUBSUB NUMSUB` with one channel.
+fn count_subscribers(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let subscribers = engine.channels.get(&args[2]).map_or(0, |ids| ids.len());
+    Ok(Reply::Array(vec![Reply::Bulk(args[2].clone()), count(subscribers)]))
 }
 
 fn ping(_: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {

@@ -3,7 +3,7 @@
 local round = next_number()
 local token_count = next_number()
 local duration = next_number()
-local token = next_number()
+local token = checked_token(next_number())
 
 if not own then return lost() end
 if own.token ~= token and (own.round ~= round or token - token_count < own.floor) then return lost() end

@@ -77,8 +77,8 @@ local function save(record, duration)
   end
   if record.token > 0 and record.token ~= stored_token then
     -- A grant changes the last token in any case, which abort.lua relies on. A copy must not raise it
-    -- above its own token, or the node would reject the next copy.
-    local step = record.round == FINAL_ROUND and 0 or 1
+    -- from its own token, or the node could reject the next copy.
+    local step = record.round == FINAL_ROUND and record.token == last_token and 0 or 1
     call('SET', last_token_key, int(math.max(record.token, last_token + step)))
     record.floor = last_token
   end

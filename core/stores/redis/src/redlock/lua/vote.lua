@@ -31,7 +31,8 @@ if not own and accepts_offer() then
   return held(record)
 end
 local confirmed = record.token > 0
-local token = confirmed and record.token or next_token(last_token, token_count)
+-- This node's clock may be wrong, so the client adds the time of a majority.
+local token = checked_token(confirmed and record.token or last_token + token_count)
 record.round = math.max(record.round, round)
 save(record, vote_duration)
 return reply('vote', token, confirmed and 1 or 0)

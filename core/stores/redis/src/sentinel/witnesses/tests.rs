@@ -30,14 +30,22 @@ fn view(first: u16, epoch: u64, primary: u16) -> View {
 fn report(witnesses: &mut Witnesses, port: u16, now: BootTime, view: View) {
     let kind = if port == 0 { Witness::Listed } else { Witness::Discovered };
     let view = View { id: view.id.or(Some(port.to_string())), ..view };
-    witnesses.record(&kind(address(port)), now, now, Ok(Some(view)));
+    witnesses.record(&kind(address(port)), now, now, Ok(Report::Sentinel(view)));
+}
+
+/// Records a response from a server that has the replication `id`, and these replicas of its own.
+fn replicate(witnesses: &mut Witnesses, port: u16, now: BootTime, id: &str, replicas: &[u16]) {
+    let kind = if port == OLD { Witness::Primary } else { Witness::Replica };
+    let replicas = replicas.iter().copied().map(address).collect();
+    let report = Report::Server(Replication { id: id.to_owned(), replicas });
+    witnesses.record(&kind(address(port)), now, now, Ok(report));
 }
 
 /// Returns a client's knowledge after all Sentinels have named `primary` at second 0.
 fn confirmed(epoch: u64, primary: u16) -> Witnesses {
     let mut witnesses = Witnesses::new(&[address(0)]);
     (0..3).for_each(|port| report(&mut witnesses, port, at(0), view(0, epoch, primary)));
-    assert_eq!(witnesses.confirmed_at(at(0)), Some(at(0)));
+    assert_eq!(witnesses.confirmed_at(), Some(at(0)));
     witnesses
 }
 
@@ -59,7 +67,7 @@ fn sentinels_that_were_set_up_again_elsewhere_are_followed() {
     report(&mut witnesses, 0, at(10), view(10, 0, OLD));
     report(&mut witnesses, 11, at(10), view(10, 0, OLD));
     assert_eq!(primary_port(&witnesses), Some(OLD));
-    assert_eq!(witnesses.confirmed_at(at(10)), Some(at(10)));
+    assert_eq!(witnesses.confirmed_at(), Some(at(10)));
     assert!(!witnesses.contains(&Witness::Discovered(address(1))));
 }
 
@@ -69,7 +77,7 @@ fn sentinel_that_has_forgotten_the_others_confirms_nothing() {
     let alone =
         View { sentinel_count: 1, other_sentinels: vec![], replicas: vec![], ..view(0, 0, OLD) };
     report(&mut witnesses, 0, at(10), alone);
-    assert_eq!(witnesses.confirmed_at(at(10)), Some(at(0)));
+    assert_eq!(witnesses.confirmed_at(), Some(at(0)));
 }
 
 #[test]
@@ -77,9 +85,12 @@ fn only_a_majority_can_tell_that_there_are_no_replicas() {
     let mut witnesses = Witnesses::new(&[address(0)]);
     let unreplicated = View { replicas: vec![], ..view(0, 0, OLD) };
     report(&mut witnesses, 0, at(0), unreplicated.clone());
-    assert_eq!(witnesses.confirmed_at(at(0)), None);
+    replicate(&mut witnesses, OLD, at(0), "a", &[]);
+    assert_eq!(witnesses.confirmed_at(), None);
     report(&mut witnesses, 1, at(0), unreplicated);
-    assert_eq!(witnesses.confirmed_at(at(60)), Some(at(60)));
+    assert_eq!(witnesses.confirmed_at(), Some(at(0)));
+    replicate(&mut witnesses, OLD, at(60), "a", &[]);
+    assert_eq!(witnesses.confirmed_at(), Some(at(60)));
 }
 
 #[test]
@@ -93,7 +104,7 @@ fn two_addresses_of_one_sentinel_count_once() {
             View { id: Some("same".to_owned()), ..view(0, 0, OLD) },
         );
     }
-    assert_eq!(witnesses.confirmed_at(at(0)), None);
+    assert_eq!(witnesses.confirmed_at(), None);
 }
 
 #[test]
@@ -102,9 +113,30 @@ fn replicas_confirm_only_if_all_have_responded() {
         let mut witnesses = Witnesses::new(&[address(0)]);
         let replicas = vec![address(7), address(8)];
         report(&mut witnesses, 0, at(0), View { replicas, hides_replicas, ..view(0, 0, OLD) });
-        witnesses.record(&Witness::Replica(address(7)), at(1), at(1), Ok(None));
-        assert_eq!(witnesses.confirmed_at(at(1)), None);
-        witnesses.record(&Witness::Replica(address(8)), at(2), at(2), Ok(None));
-        assert_eq!(witnesses.confirmed_at(at(2)), (!hides_replicas).then_some(at(1)));
+        replicate(&mut witnesses, OLD, at(1), "a", &[7, 8]);
+        replicate(&mut witnesses, 7, at(1), "a", &[]);
+        assert_eq!(witnesses.confirmed_at(), None);
+        replicate(&mut witnesses, 8, at(2), "a", &[]);
+        assert_eq!(witnesses.confirmed_at(), (!hides_replicas).then_some(at(1)));
     }
+}
+
+#[test]
+fn replica_of_another_primary_confirms_nothing() {
+    let mut witnesses = confirmed(0, OLD);
+    replicate(&mut witnesses, OLD, at(10), "a", &[]);
+    replicate(&mut witnesses, NEW, at(10), "b", &[]);
+    assert_eq!(witnesses.confirmed_at(), Some(at(0)));
+}
+
+#[test]
+fn replica_that_only_the_primary_has_listed_must_confirm_too() {
+    let mut witnesses = confirmed(0, OLD);
+    replicate(&mut witnesses, OLD, at(10), "a", &[NEW, 7]);
+    for server in [OLD, NEW] {
+        replicate(&mut witnesses, server, at(20), "a", &[]);
+    }
+    assert_eq!(witnesses.confirmed_at(), Some(at(0)));
+    replicate(&mut witnesses, 7, at(20), "a", &[]);
+    assert_eq!(witnesses.confirmed_at(), Some(at(20)));
 }
