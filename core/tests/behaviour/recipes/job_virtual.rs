@@ -22,6 +22,7 @@ type Case = suite::Case<fn(&VirtualRuntime, &Client)>;
 const CASES: &[Case] = cases![
     missed_ticks_follow_the_policy,
     a_clock_that_steps_back_repeats_no_tick,
+    ticks_that_a_fast_clock_used_up_are_reported_and_reset,
     daylight_saving_neither_skips_nor_repeats,
     run_once_runs_once_per_period,
     a_stuck_run_times_out,
@@ -81,6 +82,27 @@ fn a_clock_that_steps_back_repeats_no_tick(time: &VirtualRuntime, client: &Clien
     assert_eq!(run_next(time, &job), 60);
     time.step_wall(-7200);
     assert_eq!(run_next(time, &job), 120);
+}
+
+fn ticks_that_a_fast_clock_used_up_are_reported_and_reset(time: &VirtualRuntime, client: &Client) {
+    const YEAR: i64 = 365 * 24 * 3600;
+    let is_overdue = |name| time.run(client.inspect_job(name)).unwrap().overdue_since.is_some();
+    let run_once = || time.run(client.run_once("once", HOUR, async |_| Ok::<_, ()>(()))).unwrap();
+    time.step_wall(YEAR);
+    let job = hourly(client, "job");
+    run_next(time, &job);
+    run_once().expect("the period is unused").unwrap();
+    let mut next = Box::pin(job.next_tick());
+    assert!(time.poll_once(next.as_mut()).is_pending());
+
+    time.step_wall(-YEAR);
+    assert!(is_overdue("job") && is_overdue("once") && run_once().is_none());
+    for name in ["job", "once"] {
+        assert!(time.run(client.retire_job(name)).unwrap());
+    }
+    let reset_at = time.timestamp().wall();
+    assert_eq!(time.run(next).unwrap().unwrap().scheduled_at(), reset_at + HOUR);
+    assert!(!is_overdue("job") && run_once().is_some());
 }
 
 fn daylight_saving_neither_skips_nor_repeats(time: &VirtualRuntime, client: &Client) {

@@ -67,7 +67,11 @@ impl<'a> Claimer<'a> {
         };
         // Read first, so that a caller with nothing to run does not keep another from the lock.
         let entry = self.kv_client.get(&self.key).await?;
-        if due(JobRecord::read(&self.key, entry.as_ref())?.as_ref()).is_none() {
+        let record = JobRecord::read(&self.key, entry.as_ref())?;
+        if due(record.as_ref()).is_none() {
+            if let Some(record) = record.filter(|record| record.is_ahead(Some(schedule), now_us)) {
+                self.report_ahead(&record);
+            }
             return Ok(None);
         }
         let Some(lease) = self.job.lock.clone().try_acquire().await? else { return Ok(None) };
@@ -132,12 +136,19 @@ impl<'a> Claimer<'a> {
 
     /// Waits until a tick is due and the job's lock is free, and acquires it.
     async fn wait_for_lock(&self) -> Result<Lease> {
+        let mut was_ahead = false;
         loop {
             let record = self.update_record().await?;
             let after_us = self.after_us(&record);
             let now_us = self.now_us();
             if self.due(after_us, now_us).is_none() {
-                let next_us = self.job.schedule.next(after_us.max(now_us));
+                let is_ahead = record.is_ahead(Some(&self.job.schedule), now_us);
+                if is_ahead && !std::mem::replace(&mut was_ahead, true) {
+                    self.report_ahead(&record);
+                }
+                // A record that is ahead may be reset, so it is read again at each tick.
+                let from_us = if is_ahead { now_us } else { after_us.max(now_us) };
+                let next_us = self.job.schedule.next(from_us);
                 self.sleep_until_wall(next_us.unwrap_or(u64::MAX)).await;
                 continue;
             }
@@ -188,7 +199,10 @@ impl<'a> Claimer<'a> {
 
     /// Returns the time after which ticks of this schedule remain to be run.
     fn after_us(&self, record: &JobRecord) -> u64 {
-        record.after_us.max(*self.control.since_us.get().unwrap_or(&record.since_us))
+        // The record's time is earlier only after a reset.
+        let since_us =
+            self.control.since_us.get().map_or(record.since_us, |it| record.since_us.min(*it));
+        record.after_us.max(since_us)
     }
 
     /// Returns the tick to run at `now_us`, if ticks up to `after_us` are used up.
@@ -268,6 +282,16 @@ impl<'a> Claimer<'a> {
         }
     }
 
+    fn report_ahead(&self, record: &JobRecord) {
+        let ahead_us = record.after_us.max(record.since_us).saturating_sub(self.now_us());
+        tracing::warn!(
+            name = %self.name,
+            seconds = ahead_us / 1_000_000,
+            "the job cannot run, because its last tick is in the future: correct the clock of this host \
+             or of the one that ran it, and then reset the job with `leasehold cron NAME --retire`"
+        );
+    }
+
     fn now_us(&self) -> u64 {
         self.kv_client.runtime.env.timestamp().wall_us
     }
@@ -277,13 +301,16 @@ impl<'a> Claimer<'a> {
         env.sleep_until(env.now() + env.jitter(delay)).await;
     }
 
+    /// Returns early if the clock is set back, because other ticks may then come first.
     async fn sleep_until_wall(&self, until_us: u64) {
         let env = &self.kv_client.runtime.env;
+        let mut previous_us = 0;
         loop {
             let time = env.timestamp();
-            if time.wall_us >= until_us {
+            if time.wall_us >= until_us || time.wall_us < previous_us {
                 return;
             }
+            previous_us = time.wall_us;
             let remaining = Duration::from_micros(until_us - time.wall_us);
             env.sleep_until(time.now + remaining.min(MAX_SLEEP)).await;
         }

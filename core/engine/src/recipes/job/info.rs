@@ -16,7 +16,7 @@ pub struct JobInfo {
     /// The job's name.
     pub name: Name,
     /// The schedule for display, such as `every 5m` or `0 2 * * * UTC`. `None` if the application's own
-    /// scheduler starts the runs, as with [`Client::run_once`]. Such a job is never overdue.
+    /// scheduler starts the runs, as with [`Client::run_once`].
     pub schedule: Option<String>,
     /// The most recent run, which may be in progress.
     pub last_run: Option<JobRun>,
@@ -26,6 +26,9 @@ pub struct JobInfo {
     pub next_tick: Option<SystemTime>,
     /// The first tick after the last run, if it is more than the [grace period](super::Job::grace) late
     /// by this client's clock. Either no process was up, or the last run is still in progress.
+    ///
+    /// It is the current time if a host whose clock was ahead has used up future ticks. The job then
+    /// does not run until it is [retired](Client::retire_job).
     pub overdue_since: Option<SystemTime>,
     /// The number of ticks that were skipped since the job was created.
     pub missed_ticks: u64,
@@ -61,11 +64,12 @@ impl JobInfo {
             overdue_since: None,
             missed_ticks: record.missed_ticks,
         };
-        if let Some(plan) = &record.plan {
-            match plan.schedule.parse() {
-                Ok(schedule) => info.add_ticks(record, plan, &schedule, now_us),
-                Err(error) => tracing::warn!(name = %info.name, %error, "cannot read a schedule"),
-            }
+        let schedule = read_schedule(&info.name, record);
+        if let Some((plan, schedule)) = record.plan.as_ref().zip(schedule.as_ref()) {
+            info.add_ticks(record, plan, schedule, now_us);
+        }
+        if record.is_ahead(schedule.as_ref(), now_us) {
+            info.overdue_since = Some(from_micros(now_us));
         }
         info
     }
@@ -140,7 +144,9 @@ impl Client {
     /// listed or overdue. Returns `false` if there is no such job.
     ///
     /// It does not stop the job: a process that still runs it adds it again at its next tick. The time
-    /// of the last tick stays in the store, so that no tick can run twice.
+    /// of the last tick stays in the store, so that no tick can run twice. Only if that time is far in
+    /// the future by this host's clock, it is set back to the present. This resets a job whose ticks a
+    /// host with a wrong clock has used up.
     ///
     /// # Errors
     /// The errors of [`last_run`](Self::last_run).
@@ -149,15 +155,25 @@ impl Client {
         let key = JobRecord::key(&name)?;
         // After a lost response, the second call finds the result of the first.
         let mut existed = false;
-        let update = kv_client.update(&key, |entry| match JobRecord::read(&key, entry)? {
-            Some(record) if !record.is_retired() => {
-                existed = true;
-                JobRecord::new(record.after_us).write(true)
-            }
-            _ => Ok(UpdateAction::Done(existed)),
+        let update = kv_client.update(&key, |entry| {
+            let now_us = kv_client.runtime.env.timestamp().wall_us;
+            let after_us = match JobRecord::read(&key, entry)? {
+                Some(record) if record.is_ahead(read_schedule(&name, &record).as_ref(), now_us) => {
+                    record.after_us.min(now_us)
+                }
+                Some(record) if !record.is_retired() => record.after_us,
+                _ => return Ok(UpdateAction::Done(existed)),
+            };
+            existed = true;
+            JobRecord::new(after_us).write(true)
         });
         update.await
     }
+}
+
+fn read_schedule(name: &Name, record: &JobRecord) -> Option<Schedule> {
+    let schedule = record.plan.as_ref()?.schedule.parse();
+    schedule.inspect_err(|error| tracing::warn!(%name, %error, "cannot read a schedule")).ok()
 }
 
 /// Returns the record of job `name`, or an empty one.

@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::MissedTicks;
 use super::schedule::Definition;
+use super::{DEFAULT_GRACE, MissedTicks, Schedule};
 use crate::client::UpdateAction;
 use crate::name::quote_truncated;
 use crate::recipes::record;
@@ -157,6 +157,16 @@ impl JobRecord {
     pub(super) fn start(&mut self, run: JobRun) {
         self.after_us = wall_time::to_micros(run.scheduled_at);
         self.previous_run = self.run.replace(run).map(JobRun::ended);
+    }
+
+    /// Returns whether a clock that was ahead has used up ticks that are still to come at `now_us`.
+    pub(super) fn is_ahead(&self, schedule: Option<&Schedule>, now_us: u64) -> bool {
+        let grace = self.plan.as_ref().map_or(DEFAULT_GRACE, |plan| plan.grace);
+        let after_us = self.after_us.max(self.since_us);
+        let skips_a_tick =
+            |schedule: &Schedule| schedule.next(now_us).is_some_and(|it| it < after_us);
+        Duration::from_micros(after_us.saturating_sub(now_us)) > grace
+            && schedule.is_none_or(skips_a_tick)
     }
 
     /// Returns whether the record only keeps a retired job's old ticks from running again.
