@@ -15,18 +15,20 @@ import java.util.WeakHashMap
 import kotlin.coroutines.CoroutineContext
 
 /** The leases of the enclosing `withLock` calls and their like. */
-private val ENCLOSING: ThreadLocal<List<LeaseHandle>> = ThreadLocal.withInitial(::emptyList)
+private val ENCLOSING: ThreadLocal<List<Lease>> = ThreadLocal.withInitial(::emptyList)
 
 /** The leases that this thread has acquired with a blocking call. */
 private val ACQUIRED: ThreadLocal<MutableSet<LeaseHandle>> = ThreadLocal.withInitial { Collections.newSetFromMap(WeakHashMap()) }
 
-private fun enter(lease: LeaseHandle): List<LeaseHandle> {
-    lease.setScoped()
+private fun enter(lease: Lease): List<Lease> {
+    lease.native.setScoped()
     return ENCLOSING.get() + lease
 }
 
+internal fun enclosingLeases(): List<Lease> = ENCLOSING.get()
+
 /** Returns the context for the coroutine that [lease] protects. */
-internal fun contextUnder(lease: Lease): CoroutineContext = ENCLOSING.asContextElement(enter(lease.native))
+internal fun contextUnder(lease: Lease): CoroutineContext = ENCLOSING.asContextElement(enter(lease))
 
 /** Returns the context for background work, for which no enclosing block waits. */
 internal fun contextOutsideLeases(): CoroutineContext = ENCLOSING.asContextElement(emptyList())
@@ -39,7 +41,7 @@ internal fun <T> BlockingMultiLease.runScoped(body: (BlockingMultiLease) -> T): 
 
 private inline fun <T> runUnder(lease: Lease, body: () -> T): T {
     val outer = ENCLOSING.get()
-    ENCLOSING.set(enter(lease.native))
+    ENCLOSING.set(enter(lease))
     try {
         return requireFinished(lease.name, body())
     } catch (error: InterruptedException) {
@@ -54,9 +56,9 @@ internal fun recordBlockingAcquire(lease: LeaseHandle) {
 }
 
 /** Returns a new handle that also has the enclosing leases, or null if there are none. */
-internal fun Handle.withEnclosingLeases(): Handle? = withLeases(ENCLOSING.get())
+internal fun Handle.withEnclosingLeases(): Handle? = withLeases(enclosingLeases().map(Lease::native))
 
 /** Returns a handle that also has the enclosing leases, and those that this thread has acquired. */
-internal fun Handle.withThreadsLeases(): Handle = withLeases(ENCLOSING.get() + ACQUIRED.get()) ?: this
+internal fun Handle.withThreadsLeases(): Handle = withLeases(enclosingLeases().map(Lease::native) + ACQUIRED.get()) ?: this
 
 private fun Handle.withLeases(leases: List<LeaseHandle>): Handle? = if (leases.isEmpty()) null else under(leases)

@@ -20,6 +20,10 @@ internal class Hold(val lease: Lease, private val table: ThreadHolds) {
     val isLocked: Boolean
         @Synchronized get() = acquisitions > 0
 
+    /** Whether the thread may be working under the lease. */
+    val isInUse: Boolean
+        @Synchronized get() = isLocked && !isEndReported
+
     private val isUnused: Boolean get() = acquisitions == 0L && transactions == 0
 
     /** Returns whether the thread has the lock and its lease is valid. */
@@ -103,6 +107,12 @@ internal class ThreadHolds {
     fun remove(hold: Hold) {
         holds.remove(hold.thread to hold.lease.name, hold)
     }
+}
+
+/** Returns the leases of all [JavaLock]s under which the current thread may be working. */
+internal fun lockedLeases(): List<Lease> {
+    val holds = EXIT_WATCH.get().holds
+    return synchronized(holds) { holds.toList() }.filter { it.isInUse }.map { it.lease }
 }
 
 private val EXIT_WATCH: ThreadLocal<ExitWatch> = ThreadLocal.withInitial(::ExitWatch)

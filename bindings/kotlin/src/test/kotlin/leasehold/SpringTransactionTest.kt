@@ -10,6 +10,7 @@ import kotlin.test.assertFailsWith
 import kotlin.test.assertFalse
 import kotlin.test.assertTrue
 import leasehold.spring.LeaseholdLockRegistry
+import leasehold.spring.LeaseholdTransactionListener
 import leasehold.testing.TestStore
 import org.junit.jupiter.api.AfterEach
 import org.junit.jupiter.api.BeforeEach
@@ -113,6 +114,33 @@ internal class SpringTransactionTest {
     }
 
     @Test
+    fun `a loss fails the commit of a transaction within the lock`() {
+        fun loseAndCommit() {
+            assertFailsWith<LockLostException> {
+                transaction {
+                    increment()
+                    store.lose("a")
+                }
+            }
+            assertFailsWith<LockLostException> { transaction(body = ::increment) }
+        }
+        assertFailsWith<LockLostException> { lock.withLock(::loseAndCommit) }
+        assertFailsWith<LockLostException> { client.lock("a").asJavaLock().withLock(::loseAndCommit) }
+        assertFailsWith<LockLostException> { client.withLock("a") { loseAndCommit() } }
+        assertEquals(0, count())
+    }
+
+    @Test
+    fun `a thread that gives up its lost lease fails only the transaction in progress`() {
+        lock.lock()
+        assertLossRollsBack {
+            increment()
+            store.lose("a")
+            assertFalse(lock.isHeldByCurrentThread)
+        }
+    }
+
+    @Test
     fun `nothing is deferred without a transaction, after its completion, or if that is switched off`() {
         fun isDeferred(): Boolean {
             lock.withLock {}
@@ -155,7 +183,8 @@ internal class SpringTransactionTest {
     }
 
     private fun transaction(propagation: Int = PROPAGATION_REQUIRED, body: () -> Unit) {
-        val template = TransactionTemplate(DataSourceTransactionManager(database))
+        val manager = DataSourceTransactionManager(database).apply { addListener(LeaseholdTransactionListener()) }
+        val template = TransactionTemplate(manager)
         template.propagationBehavior = propagation
         template.executeWithoutResult { body() }
     }
