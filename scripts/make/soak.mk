@@ -18,9 +18,14 @@ soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each loc
 soak-bindings: rest-set-up ## Test the bindings on every store, with full iteration counts
 	@TIER=all $(call together,test-python test-node,test-kotlin test-wasm test-swift,$(REST_SET_UP))
 
-soak-clusters: server-redis servers $(VENV)/ready ## Partition, pause and kill real clusters; needs root, iproute2 and nftables (ARGS="etcd sentinel")
-	cargo build --release $(WORKSPACE) --examples --bin cluster-faults
-	$(CARGO_TARGET_DIR)/release/cluster-faults $(ARGS)
+# The clients use the wheel from `make package`, in an environment of their own.
+WHEEL_VENV := $(CURDIR)/.cache/cluster-faults
+soak-clusters: server-redis servers $(VENV)/ready ## Apply random faults to real clusters for 10 minutes each; needs root, iproute2 and nftables (ARGS="etcd sentinel")
+	@[ -d dist/wheel ] || $(SUBMAKE) package PACKAGES=wheel TARGETS="$$(rustc --print host-tuple)"
+	$(PYTHON) -m venv --clear $(WHEEL_VENV)
+	$(WHEEL_VENV)/bin/python -m pip install --quiet --no-index --find-links dist/wheel leasehold-lock
+	cargo build $(WORKSPACE) --examples --bin cluster-faults
+	LEASEHOLD_SOAK=1 LEASEHOLD_WHEEL_VENV=$(WHEEL_VENV) $(PROGRAMS)/cluster-faults $(ARGS)
 
 soak-fuzz: preflight ## Fuzz each parser for FUZZ_SECONDS, by default 120 (ARGS="url ticket")
 	@$(SUITE) run fuzz -- scripts/fuzz $(ARGS)

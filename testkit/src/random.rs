@@ -54,11 +54,13 @@ impl SeededRandom {
         self.below(count) == 0
     }
 
-    pub(crate) fn choose<T: Copy>(&self, items: &[T]) -> T {
+    /// Returns one of `items`, which must not be empty.
+    pub fn choose<T: Copy>(&self, items: &[T]) -> T {
         items[self.index(items.len())]
     }
 
-    pub(crate) fn shuffle<T>(&self, items: &mut [T]) {
+    /// Puts `items` in a random order.
+    pub fn shuffle<T>(&self, items: &mut [T]) {
         self.rng().shuffle(items);
     }
 

@@ -2,21 +2,25 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use leasehold_testkit::server::{RedisConnection, accessible_bin_dir, bin_dir};
+use leasehold_testkit::server::{ShiftedClock, SqlConnection, accessible_bin_dir, bin_dir};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::network::{Host, run};
+use crate::network::{Host, MAX_SERVERS, run};
+use crate::probe::{exchange, http, mysql_responds, redis, sql};
 use crate::{holds_within, wait_for};
 
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The URL of the control, in which each client has a store of its own.
+const NO_LOCK: &str = "memory://";
+/// The hosts that also run a Sentinel.
+const SENTINELS: u8 = 3;
+/// A Redlock node's quarantine at the default ttl, with a margin for the rounding of its uptime.
+const QUARANTINE_SECONDS: u64 = 35;
 const AS_NOBODY: [&str; 3] = ["--reuid=65534", "--regid=65534", "--clear-groups"];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,19 +30,22 @@ pub(crate) enum Kind {
     ZooKeeper,
     Sentinel,
     Cluster,
+    /// Its nodes lose their data when they restart.
     Redlock,
     /// A primary and a synchronous standby, which an operator promotes.
     Postgres,
+    /// One server, without a replica.
+    Mysql,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 7] = {
+    pub(crate) const ALL: [Self; 8] = {
         use Kind::*;
-        [NoLock, Etcd, ZooKeeper, Sentinel, Cluster, Redlock, Postgres]
+        [NoLock, Etcd, ZooKeeper, Sentinel, Cluster, Redlock, Postgres, Mysql]
     };
 
     pub(crate) fn name(self) -> &'static str {
-        ["no-lock", "etcd", "zookeeper", "sentinel", "cluster", "redlock", "postgres"]
+        ["no-lock", "etcd", "zookeeper", "sentinel", "cluster", "redlock", "postgres", "mysql"]
             [self as usize]
     }
 
@@ -51,8 +58,11 @@ impl Kind {
 pub(crate) struct Deployment {
     pub(crate) kind: Kind,
     pub(crate) servers: Vec<Host>,
-    /// PostgreSQL's primary.
-    primary: Host,
+    /// The SQL server that accepts writes, or the server that a new Redis replica follows.
+    pub(crate) primary: Host,
+    /// The transaction that has locked a row.
+    pub(crate) blocking_session: Option<SqlConnection>,
+    clocks: Vec<ShiftedClock>,
     processes: HashMap<Host, Vec<Child>>,
     bin: (PathBuf, Option<TempDir>),
     dir: TempDir,
@@ -67,6 +77,7 @@ impl Deployment {
             Kind::Sentinel | Kind::Redlock => ("redis", 3),
             Kind::Cluster => ("redis", 6),
             Kind::Postgres => ("postgresql", 2),
+            Kind::Mysql => ("mysql", 1),
         };
         let dir = tempfile::tempdir_in("/run").expect("/run is writable");
         fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777)).expect("we own it");
@@ -74,6 +85,8 @@ impl Deployment {
             kind,
             servers: (0..size).map(Host).collect(),
             primary: Host(0),
+            blocking_session: None,
+            clocks: (0..MAX_SERVERS).map(|_| ShiftedClock::new().expect("a clock")).collect(),
             processes: HashMap::new(),
             bin: bin_dir(package).and_then(accessible_bin_dir).expect("the server is installed"),
             dir,
@@ -85,7 +98,10 @@ impl Deployment {
     fn create(&mut self) {
         if self.kind == Kind::Postgres {
             let data = self.data(self.primary);
-            run(self.postgres(self.primary, "initdb").args(["-Atrust", "-Upostgres"]).arg(&data));
+            run(self
+                .unprivileged(self.primary, "initdb")
+                .args(["-Atrust", "-Upostgres"])
+                .arg(&data));
             let access = "host all all all trust\nhost replication all all trust\n";
             fs::write(data.join("pg_hba.conf"), access).expect("the directory exists");
         }
@@ -99,18 +115,32 @@ impl Deployment {
                 .args(self.servers.iter().map(|host| format!("{}:6379", host.address()))));
         }
         self.wait_until_healthy();
+        if self.kind == Kind::Cluster {
+            self.skew_shards();
+            // The nodes take the step for a timeout of their peers.
+            std::thread::sleep(Duration::from_secs(10));
+            self.wait_until_healthy();
+        }
+    }
+
+    pub(crate) fn clock(&self, host: Host) -> &ShiftedClock {
+        &self.clocks[usize::from(host.0)]
     }
 
     pub(crate) fn url(&self) -> String {
-        let hosts = self.list(|host| host.address().to_string(), ",");
+        self.url_of(&self.servers)
+    }
+
+    pub(crate) fn url_of(&self, hosts: &[Host]) -> String {
+        let hosts = Vec::from_iter(hosts.iter().map(|host| host.address().to_string())).join(",");
         match self.kind {
-            Kind::NoLock => crate::worker::NO_LOCK.to_owned(),
+            Kind::NoLock => NO_LOCK.to_owned(),
             Kind::Etcd => format!("etcd://{hosts}"),
             Kind::ZooKeeper => format!("zookeeper://{hosts}/locks"),
             Kind::Sentinel => format!("redis+sentinel://{hosts}/locks"),
             Kind::Cluster => format!("redis+cluster://{hosts}"),
-            // Every write is synced to disk, so a restarted node has lost nothing.
-            Kind::Redlock => format!("redlock://{hosts}?quarantine=no"),
+            Kind::Redlock => format!("redlock://{hosts}?max_ttl=30s"),
+            Kind::Mysql => format!("mysql://locks@{hosts}/locks"),
             Kind::Postgres => format!("postgres://postgres@{hosts}/postgres"),
         }
     }
@@ -123,7 +153,7 @@ impl Deployment {
             Kind::Sentinel => redis(*host, 6379, "INFO replication").contains("role:master"),
             // The other nodes reply with a redirection, which is an error.
             Kind::Cluster => !redis(*host, 6379, "TYPE mutex").is_empty(),
-            Kind::NoLock | Kind::Redlock | Kind::Postgres => *host == self.primary,
+            Kind::NoLock | Kind::Redlock | Kind::Postgres | Kind::Mysql => *host == self.primary,
         };
         let mut leader = None;
         wait_for("a leader", || {
@@ -136,19 +166,28 @@ impl Deployment {
     pub(crate) fn wait_until_healthy(&self) {
         let is_replica = |host: &&Host| redis(**host, 6379, "INFO").contains("link_status:up");
         let replicas = || self.servers.iter().filter(is_replica).count();
-        let is_ready = |host| match self.kind {
+        let is_ready = |host: Host| match self.kind {
             Kind::Etcd => http(host, "health").contains("true"),
             Kind::ZooKeeper => exchange(host, 2181, "srvr").contains("Mode: "),
+            Kind::Sentinel if host.0 >= SENTINELS => true,
             Kind::Sentinel => {
                 let view = redis(host, 26379, "INFO sentinel");
-                view.contains("slaves=2,sentinels=3") && view.contains("tilt:0") && replicas() == 2
+                let expected = self.servers.len() - 1;
+                view.contains(&format!("slaves={expected},sentinels={SENTINELS}"))
+                    && view.contains("tilt:0")
+                    && replicas() == expected
             }
             Kind::Cluster => {
                 redis(host, 6379, "CLUSTER INFO").contains("cluster_state:ok")
                     && !redis(host, 6379, "CLUSTER NODES").contains("fail")
                     && replicas() == 3
             }
-            Kind::NoLock | Kind::Redlock => redis(host, 6379, "PING") == "PONG",
+            Kind::NoLock | Kind::Redlock => {
+                let info = redis(host, 6379, "INFO server");
+                let uptime = info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:"));
+                uptime.and_then(|seconds| seconds.parse().ok()) >= Some(QUARANTINE_SECONDS)
+            }
+            Kind::Mysql => mysql_responds(host),
             Kind::Postgres => {
                 sql(self.primary, "SELECT FROM pg_stat_replication WHERE sync_state = 'sync'")
             }
@@ -165,9 +204,14 @@ impl Deployment {
             Kind::Etcd => self.start_etcd(host),
             Kind::ZooKeeper => self.start_zookeeper(host),
             Kind::Sentinel => {
-                let primary = format!("{} 6379", Host(0).address());
+                let primary = format!("{} 6379", self.primary.address());
                 let role = if host.0 == 0 { String::new() } else { format!("replicaof {primary}") };
-                self.start_redis(host, "redis", &role);
+                // The newest replica is promoted first.
+                let priority = 100 - host.0.saturating_sub(SENTINELS - 1);
+                self.start_redis(host, "redis", &format!("{role}\nreplica-priority {priority}"));
+                if host.0 >= SENTINELS {
+                    return;
+                }
                 let config = format!(
                     "sentinel monitor locks {primary} 2
                     sentinel down-after-milliseconds locks 3000
@@ -182,6 +226,7 @@ impl Deployment {
             }
             Kind::NoLock | Kind::Redlock => self.start_redis(host, "redis", ""),
             Kind::Postgres => self.start_postgres(host),
+            Kind::Mysql => self.start_mysql(host),
         }
     }
 
@@ -242,7 +287,8 @@ impl Deployment {
         // Redis records a failover in this file.
         if !path.exists() {
             let common = "protected-mode no\nsave ''\nrepl-diskless-sync-delay 0";
-            let durable = if role == "redis" { "appendonly yes\nappendfsync always" } else { "" };
+            let is_durable = role == "redis" && self.kind != Kind::Redlock;
+            let durable = if is_durable { "appendonly yes\nappendfsync always" } else { "" };
             let config = format!("dir {}\n{common}\n{durable}\n{config}\n", data.display());
             fs::create_dir_all(&data).expect("/run is writable");
             fs::write(&path, config).expect("/run is writable");
@@ -259,12 +305,12 @@ impl Deployment {
             wait_for("the primary", || self.set_synchronous_standby(""));
             let _ = fs::remove_dir_all(&data);
             run(self
-                .postgres(host, "pg_basebackup")
+                .unprivileged(host, "pg_basebackup")
                 .args(["-R", "-cfast", "-Upostgres", &format!("-h{}", self.primary.address())])
                 .arg("-D")
                 .arg(&data));
         }
-        let mut command = self.postgres(host, "postgres");
+        let mut command = self.unprivileged(host, "postgres");
         command.args(["-h*", "-k", "", "--wal_keep_size=64", "--wal_retrieve_retry_interval=500"]);
         self.spawn(host, command.arg("--dynamic_shared_memory_type=mmap").arg("-D").arg(data));
         if becomes_standby {
@@ -273,14 +319,39 @@ impl Deployment {
         }
     }
 
+    fn start_mysql(&mut self, host: Host) {
+        let data = self.data(host);
+        let command = || {
+            let mut command = self.unprivileged(host, "mysqld");
+            command.args([
+                "--no-defaults",
+                "--innodb-use-native-aio=0",
+                "--performance-schema=OFF",
+            ]);
+            command.args(["--mysqlx=OFF", "--secure-file-priv=NULL", "--skip-name-resolve"]);
+            command.arg(format!("--datadir={}", data.display()));
+            command.arg(format!("--socket={}", data.with_extension("socket").display()));
+            command
+        };
+        let init = data.with_extension("sql");
+        if !data.exists() {
+            run(command().arg("--initialize-insecure"));
+            let sql = "CREATE DATABASE IF NOT EXISTS locks;\nCREATE USER IF NOT EXISTS locks;\n\
+                       GRANT ALL ON locks.* TO locks;\n";
+            fs::write(&init, sql).expect("/run is writable");
+        }
+        let mut command = command();
+        self.spawn(host, command.arg(format!("--init-file={}", init.display())));
+    }
+
     fn set_synchronous_standby(&self, names: &str) -> bool {
         let setting = format!("synchronous_standby_names = '{names}'\n");
         let path = self.data(self.primary).join("postgresql.auto.conf");
         fs::write(path, setting).is_ok() && sql(self.primary, "SELECT pg_reload_conf()")
     }
 
-    /// PostgreSQL refuses to run as root.
-    fn postgres(&self, host: Host, program: &str) -> Command {
+    /// The SQL servers refuse to run as root.
+    fn unprivileged(&self, host: Host, program: &str) -> Command {
         let mut command = host.command("setpriv");
         command.args(AS_NOBODY).arg(self.bin.0.join(program));
         command
@@ -289,6 +360,9 @@ impl Deployment {
     fn spawn(&mut self, host: Host, command: &mut Command) {
         let path = self.data(host).with_extension("log");
         let log = || fs::File::options().create(true).append(true).open(&path).expect("a log");
+        if matches!(self.kind, Kind::ZooKeeper | Kind::Cluster | Kind::Redlock) {
+            command.envs(self.clock(host).env());
+        }
         let child = command.stdout(log()).stderr(log()).spawn().expect("the server starts");
         self.processes.entry(host).or_default().push(child);
     }
@@ -320,35 +394,4 @@ impl Drop for Deployment {
             }
         }
     }
-}
-
-/// Sends `request`, and returns what arrives until the connection closes or fails.
-fn exchange(host: Host, port: u16, request: &str) -> String {
-    let mut response = String::new();
-    let address = (host.address(), port).into();
-    let _ = TcpStream::connect_timeout(&address, PROBE_TIMEOUT).and_then(|mut stream| {
-        stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
-        stream.write_all(request.as_bytes())?;
-        stream.read_to_string(&mut response)
-    });
-    response
-}
-
-fn http(host: Host, path: &str) -> String {
-    exchange(host, 2379, &format!("GET /{path} HTTP/1.0\r\n\r\n"))
-}
-
-/// Returns the reply as text, which is empty after an error.
-fn redis(host: Host, port: u16, command: &str) -> String {
-    let connection = RedisConnection::connect((host.address(), port).into(), PROBE_TIMEOUT);
-    let words: Vec<_> = command.split(' ').collect();
-    let reply = connection.and_then(|mut connection| connection.query(&words)).ok();
-    reply.filter(|reply| !reply.is_error()).map(|reply| reply.text()).unwrap_or_default()
-}
-
-/// Returns whether `query` returns a row.
-fn sql(host: Host, query: &str) -> bool {
-    let config = format!("host={} user=postgres connect_timeout=2", host.address());
-    let client = postgres::Client::connect(&config, postgres::NoTls);
-    client.and_then(|mut client| client.query(query, &[])).is_ok_and(|rows| !rows.is_empty())
 }

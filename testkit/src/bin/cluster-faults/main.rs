@@ -1,21 +1,27 @@
-//! `cluster-faults [STORE...]` partitions, pauses and kills the servers of real clusters while three
-//! clients use them, and checks what the clients saw. It needs root, iproute2 and nftables.
+//! `cluster-faults [STORE...]` applies random faults to real clusters while three clients use them, and
+//! checks what the clients saw. It needs root, iproute2, nftables and the built wheel.
 //!
-//! The stores are `no-lock`, `etcd`, `zookeeper`, `sentinel`, `cluster`, `redlock` and `postgres`.
-//! `no-lock` is the control, which passes only if the checks fail. `LEASEHOLD_FAULTS=Split,Kill`
-//! selects faults.
+//! The stores are `no-lock`, `etcd`, `zookeeper`, `sentinel`, `cluster`, `redlock`, `postgres` and
+//! `mysql`. `no-lock` is the control, which passes only if the checks fail.
+//!
+//! * `LEASEHOLD_MINUTES` is how long each store is tested, by default 10.
+//! * `LEASEHOLD_SEED` repeats the faults of an earlier run, though not their exact timing.
+//! * `LEASEHOLD_FAULTS=Split,Kill` selects faults.
 //!
 //! Client `c0` is the victim of client faults, and joins the minority of a partition. The others
 //! always reach the majority, so they are *healthy*: at the default ttl they must keep their leases,
-//! and their waits must not fail.
+//! their waits must not fail, and their job and rate limiter must go on after each fault.
 
 #![allow(clippy::disallowed_methods, reason = "drives real processes in real time")]
 
+mod clients;
 mod deployment;
+mod fault;
 mod history;
+mod maintenance;
 mod nemesis;
 mod network;
-mod worker;
+mod probe;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -24,11 +30,6 @@ use deployment::Kind;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [flag, client, url] = &arguments[..]
-        && flag == "--worker"
-    {
-        worker::run(client, url);
-    }
     let parse = |name: &String| Kind::ALL.into_iter().find(|kind| kind.name() == name);
     let Some(mut kinds) = arguments.iter().map(parse).collect::<Option<Vec<_>>>() else {
         eprintln!("usage: cluster-faults [{}]...", Kind::ALL.map(Kind::name).join("|"));
@@ -38,12 +39,13 @@ fn main() -> ExitCode {
         kinds = Kind::ALL.to_vec();
     }
     network::enter();
+    let minutes = std::env::var("LEASEHOLD_MINUTES").map_or(Ok(10), |text| text.parse());
+    let duration = Duration::from_mins(minutes.expect("LEASEHOLD_MINUTES is a whole number"));
+    let seed = leasehold_testkit::seed();
     let mut exit_code = ExitCode::SUCCESS;
     for kind in kinds {
         println!("{}", kind.name());
-        let failures = nemesis::run(kind);
-        failures.iter().for_each(|failure| println!("  FAILED: {failure}"));
-        if !failures.is_empty() {
+        if !nemesis::run(kind, duration, seed) {
             exit_code = ExitCode::FAILURE;
         }
     }

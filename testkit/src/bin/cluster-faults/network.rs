@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// Set once the program runs in its own namespaces.
 const ENTERED: &str = "LEASEHOLD_IN_NAMESPACES";
-const MAX_SERVERS: u8 = 6;
+pub(crate) const MAX_SERVERS: u8 = 6;
 pub(crate) const CLIENTS: [Host; 3] =
     [Host(MAX_SERVERS), Host(MAX_SERVERS + 1), Host(MAX_SERVERS + 2)];
 
@@ -88,6 +88,8 @@ pub(crate) fn enter() {
     // ZooKeeper looks up its peers' names, and no name server is in reach.
     script += "\nmount --bind /run/hosts /etc/hosts";
     run(Command::new("sh").args(["-ec", &script]));
+    // This fails now, instead of at the first fault, if nftables is missing.
+    heal();
 }
 
 /// Silently drops all packets between `minority` and the other hosts of `among`.
@@ -103,6 +105,12 @@ pub(crate) fn partition(minority: &[Host], among: &[Host]) {
             run(host.command("nft").arg(format!("table ip cut {{ chain input {{ {chain} }}; }}")));
         }
     }
+}
+
+/// Silently drops the packets from `host` to `port` of any other.
+pub(crate) fn block_port(host: Host, port: u16) {
+    let chain = format!("type filter hook output priority 0; tcp dport {port} drop;");
+    run(host.command("nft").arg(format!("table ip blind {{ chain output {{ {chain} }}; }}")));
 }
 
 /// Ends all partitions.
