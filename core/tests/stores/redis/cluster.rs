@@ -136,7 +136,7 @@ fn stuck_slot_fails_only_its_own_heartbeats_and_releases() -> Outcome {
     cluster.nodes[cluster.locate("healthy").1].admin(&["DEL", "healthy"]);
     // All heartbeats are due at once, and so share a batch.
     clock.advance(TTL / 2);
-    clock.run(&mut waits[1]).expect("granted");
+    let _lease = clock.run(&mut waits[1]).expect("granted");
 
     let leases = ["{stuck}0", "other"].map(|name| LeaseRef {
         name: Name::new(name).expect("valid"),
@@ -175,7 +175,7 @@ fn migration_to_a_clock_that_is_ahead_ends_nothing() -> Outcome {
             block_on(lease.extend(LONG_TTL)).expect("renewed");
             assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         }
-        waiter.join().expect("granted");
+        assert!(waiter.join().expect("granted").is_held());
     });
     assert!(block_on(kv.get(&entry)).expect("a response").is_some());
     Ok(())

@@ -74,7 +74,7 @@ fn polling_waiter_is_not_skipped() -> Outcome {
     let holder = acquire(&client, "job", TTL);
     let (granted, grant) = channel();
     std::thread::scope(|scope| {
-        scope.spawn(|| granted.send(acquire(&waiter, "job", TTL)));
+        scope.spawn(|| granted.send(acquire(&waiter, "job", TTL)).ok());
         await_waiters(&client, "job", 1);
         block_on(holder.release());
         assert!(is_busy(&client, "job"));
