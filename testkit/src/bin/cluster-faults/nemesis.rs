@@ -38,25 +38,13 @@ pub(crate) fn run(kind: Kind, duration: Duration, seed: u64) -> bool {
     let order = SeededRandom::new(seed);
     let random = &SeededRandom::new(order.next());
     let mut run = Run { deployment, clients, random };
-    assert!(
-        holds_within(START_TIMEOUT, || run.all_hold_their_leases()),
-        "the clients did not start"
-    );
+    let has_started = holds_within(START_TIMEOUT, || run.all_hold_their_leases());
     let start = now();
-    let mut failures = Vec::new();
-    let mut fault_count = 0;
-    for fault in Fault::sequence(kind, &order) {
-        failures.extend(run.test(fault).into_iter().map(|text| format!("{fault:?}: {text}")));
-        fault_count += 1;
-        if !holds_within(3 * FAULT_DURATION, || run.all_hold_their_leases()) {
-            failures.push(format!("{fault:?}: the clients did not get their leases back"));
-            break;
-        }
-        if now() >= start + duration || kind == Kind::NoLock {
-            break;
-        }
-    }
-    failures.extend(run.judge_history(start, fault_count));
+    let failures = if has_started {
+        run.test_until(start + duration, Fault::sequence(kind, &order))
+    } else {
+        vec!["the clients did not get their leases".to_owned()]
+    };
     if !failures.is_empty() {
         let timeline = &mut run.clients.history().timeline;
         timeline.sort();
@@ -70,6 +58,26 @@ pub(crate) fn run(kind: Kind, duration: Duration, seed: u64) -> bool {
 }
 
 impl Run<'_> {
+    /// Applies `faults` until `end`, and returns the failures.
+    fn test_until(&mut self, end: Duration, faults: impl Iterator<Item = Fault>) -> Vec<String> {
+        let start = now();
+        let mut failures = Vec::new();
+        let mut fault_count = 0;
+        for fault in faults {
+            failures.extend(self.test(fault).into_iter().map(|text| format!("{fault:?}: {text}")));
+            fault_count += 1;
+            if !holds_within(3 * FAULT_DURATION, || self.all_hold_their_leases()) {
+                failures.push(format!("{fault:?}: the clients did not get their leases back"));
+                break;
+            }
+            if now() >= end || self.deployment.kind == Kind::NoLock {
+                break;
+            }
+        }
+        failures.extend(self.judge_history(start, fault_count));
+        failures
+    }
+
     fn note(&mut self, text: String) {
         self.clients.history().timeline.push((now(), text));
     }
@@ -94,7 +102,10 @@ impl Run<'_> {
             _ => found.overlaps + found.token_regressions + found.repeated_ticks == 0,
         };
         let mut failures = Vec::from_iter((!is_as_expected).then(|| format!("{found:?}")));
-        let errors = history.errors.iter().filter(|error| error.client != VICTIM);
+        // A new client does not wait for a store of which no server responds.
+        let is_excused = |message: &str| kind == Kind::Mysql && message.starts_with("a new client");
+        let errors =
+            history.errors.iter().filter(|it| it.client != VICTIM && !is_excused(&it.value));
         failures.extend(errors.map(|error| format!("{}: {}", error.client, error.value)));
 
         // A failover or a step of a clock can return the permits of a window early.
