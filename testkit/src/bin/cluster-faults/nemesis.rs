@@ -18,8 +18,8 @@ use crate::network::{self, CLIENTS, Host};
 const FAULT_DURATION: Duration = Duration::from_secs(35);
 /// That of the default ttl, with its jitter.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(12);
-/// For the faults that need no failover.
-const SHORT_FAULT_DURATION: Duration = Duration::from_secs(12);
+/// For the faults that need no failover. A ZooKeeper session of the shortest ttl ends within it.
+const SHORT_FAULT_DURATION: Duration = Duration::from_secs(20);
 /// Redlock grants the thousands of leases one at a time.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 /// The errors of a clock, in seconds.
@@ -190,7 +190,12 @@ impl Run<'_> {
     fn grants_after(&mut self, time: Duration) -> bool {
         let grants =
             self.clients.history().tenures().filter(|it| it.lock == MUTEX && it.first > time);
-        CLIENTS[1..].iter().all(|client| grants.clone().any(|tenure| tenure.client == *client))
+        let was_granted = |client: &Host| grants.clone().any(|tenure| tenure.client == *client);
+        // Redlock has no queue, so one of its waiters can starve.
+        match self.deployment.kind {
+            Kind::Redlock => CLIENTS[1..].iter().any(was_granted),
+            _ => CLIENTS[1..].iter().all(was_granted),
+        }
     }
 
     /// Begins `fault`, and returns how long it should last.
