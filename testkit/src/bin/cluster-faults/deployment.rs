@@ -193,6 +193,9 @@ impl Deployment {
             }
         };
         wait_for("the servers", || self.all(is_ready));
+        if self.kind.is_lossy() {
+            self.servers.iter().for_each(|host| wait_for_replicas(*host));
+        }
     }
 
     /// Starts the servers of `host`, unless they are running.
@@ -394,4 +397,16 @@ impl Drop for Deployment {
             }
         }
     }
+}
+
+/// Waits until the Redis replicas of `host` have what it has written so far. After a partition, their
+/// link counts as up while TCP is still backing off, and a failover would then lose every lease.
+fn wait_for_replicas(host: Host) {
+    let offsets = |field: &str| {
+        let info = redis(host, 6379, "INFO replication");
+        let values = info.split([',', '\r', '\n']).filter_map(|item| item.strip_prefix(field));
+        values.filter_map(|value| value.parse::<u64>().ok()).min()
+    };
+    let written = offsets("master_repl_offset:");
+    wait_for("the replicas", || offsets("offset=").is_none_or(|least| Some(least) >= written));
 }
