@@ -172,7 +172,10 @@ impl Run<'_> {
 
     /// Checks that the job runs, and that the rate limiter admits calls.
     fn judge_recipes(&mut self, fault: Fault) -> Vec<String> {
+        let wall_time = UNIX_EPOCH.elapsed().expect("a time").as_secs();
         if fault == Fault::ClientClock && self.clients.reset_job_if_ahead() {
+            // The reset lets the ticks that ran early run again.
+            self.clients.history().ticks.retain(|tick| tick.value <= wall_time);
             self.note("the job was overdue, and is reset".to_owned());
         }
         let since = now();
