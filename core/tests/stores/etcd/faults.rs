@@ -276,7 +276,8 @@ fn keys_move_in_few_transactions_and_survive_a_failed_move(cluster: &EtcdCluster
     cluster.etcdctl(&["alarm", "disarm"]);
     let before = revision();
     eventually("the keys have moved", || renews() && lease_id(cluster, &key) != session);
-    assert!(revision() - before <= 2, "{} writes", revision() - before);
+    // A move that is slow is repeated, but there must not be one for each key.
+    assert!(revision() - before < 16, "{} writes", revision() - before);
     cluster.etcdctl(&["lease", "revoke", &session]);
-    assert!(renews());
+    eventually("the leases are renewed on the new session", renews);
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use leasehold::raw::{LeaseRef, ReleaseResponse, RenewResponse, Store, WatchResponse, default_env};
 use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, block_on};
@@ -127,6 +128,8 @@ fn stuck_slot_fails_only_its_own_heartbeats_and_releases() -> Outcome {
     let mut waits = names.map(|name| ManualPoller::new(client.lock(name).acquire()));
     for (name, wait) in names.into_iter().zip(&mut waits) {
         eventually("the waiter is queued", || {
+            // Without heartbeats, a waiter would leave the queue if this machine stalls.
+            clock.advance(Duration::from_millis(50));
             assert!(wait.poll().is_pending());
             block_on(holder.inspect(name)).is_ok_and(|lock| lock.waiter_count == 1)
         });

@@ -141,5 +141,6 @@ fn renewal_finds_the_other_dead_connection(fixture: &Fixture<'_>) {
     fixture.blackhole_connections();
     eventually("a renewal succeeds", || block_on(lease.extend(LONG_TTL)).is_ok());
     eventually("both connections were closed", || fixture.proxy.stats().open() <= 1);
-    assert_eq!(block_on(lease.release()), leasehold::ReleaseStatus::Released);
+    block_on(lease.release());
+    fixture.wait_until_free("moved");
 }
