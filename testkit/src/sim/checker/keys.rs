@@ -153,6 +153,12 @@ pub(super) fn waiters(engine: &Engine, keys: &LockKeys, now_ms: i64) -> Vec<Wait
     waiters.collect()
 }
 
+/// Returns for how many more milliseconds the server counts a waiter as alive.
+pub(super) fn waiter_lifetime_ms(db: &Db, keys: &LockKeys, id: &[u8], now_ms: i64) -> Option<u64> {
+    let expires_ms: i64 = Snapshot { db, keys, now_ms }.field(id, "expires_at")?.parse().ok()?;
+    (expires_ms - now_ms).try_into().ok()
+}
+
 /// Returns an attempt's position in the queue, if it waits.
 pub(super) fn position(db: &Db, keys: &LockKeys, attempt: &[u8], now_ms: i64) -> Option<Vec<u8>> {
     let lock = Snapshot { db, keys, now_ms };

@@ -145,12 +145,13 @@ impl Checker {
         }
         // If the server's clock has stepped back, dead waiters stay in the queue for longer.
         let slack = if state.clock_rewind > 0 { state.clock_rewind + WAITER_TTL } else { 0 };
+        let crashed_waiters = state.last_expiry_of_crashed_waiters(lock);
         let mut modes = history.holders.values().map(|holder| holder.mode);
         match (self.locks[lock].lock_type, op.request.mode) {
             (LockType::ReadWrite, Mode::Shared) => {
                 modes.all(|mode| mode == Mode::Shared).then(|| {
                     let since = history.readers_blocked_at.max(history.last_vacated);
-                    (since + slack, "only readers hold it and no writer waits")
+                    (since.max(crashed_waiters) + slack, "only readers hold it and no writer waits")
                 })
             }
             (LockType::Semaphore(capacity), Mode::Permits(count)) => {
@@ -166,7 +167,7 @@ impl Checker {
                 (is_head && used + count <= capacity).then(|| {
                     // An earlier waiter that needed more permits may have left only recently.
                     let since = history.last_changed.max(state.last_end_ahead_of(lock, own));
-                    (since + slack, "enough permits are free")
+                    (since.max(crashed_waiters) + slack, "enough permits are free")
                 })
             }
             _ => None,
@@ -308,6 +309,18 @@ impl State {
             op.attempt_end(attempt).filter(|_| op.request.lock == lock)
         });
         ends.map(|(at, _)| at).max().unwrap_or_default()
+    }
+
+    /// Returns when the server drops the last crashed waiter of a lock. That can be later than usual,
+    /// if its client had seen a slow response.
+    fn last_expiry_of_crashed_waiters(&self, lock: usize) -> u64 {
+        let ends = self.waiter_expiries.iter().filter_map(|(attempt, expiry)| {
+            let op = &self.ops[*self.op_by_attempt.get(attempt)?];
+            let (ended, outcome) = op.attempt_end(attempt)?;
+            let expiry = (ended + WAITER_TTL + MAX_WAITER_ALLOWANCE).min(*expiry);
+            (op.request.lock == lock && outcome == Outcome::Crashed).then_some(expiry)
+        });
+        ends.max().unwrap_or_default()
     }
 
     /// Records that an operation in `mode` keeps new readers out until `now`, unless it is a

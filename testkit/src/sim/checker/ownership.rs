@@ -5,6 +5,7 @@ use super::cause::{Cause, Rejected};
 use super::keys::{self, Holder, Holders, LockKeys};
 use super::ops::Op;
 use super::state::{Checker, State};
+use crate::sim::MS;
 use crate::sim::mix::{LockDef, Mode};
 use crate::sim::net::{AttemptId, ParsedRequest, Phase};
 use crate::sim::redis::Engine;
@@ -331,6 +332,8 @@ impl State {
                 && let Some(position) = keys::position(&engine.db, keys, attempt, now_ms)
             {
                 self.positions.insert(attempt.clone(), position);
+                let lifetime_ms = keys::waiter_lifetime_ms(&engine.db, keys, attempt, now_ms);
+                self.waiter_expiries.insert(attempt.clone(), now + lifetime_ms.unwrap_or(0) * MS);
             }
             if cause.phase == Phase::Tombstone && cause.rejected == Rejected::None {
                 self.tombstoned_ms.insert(attempt.clone(), now_ms);

@@ -58,6 +58,8 @@ pub(super) struct State {
     unassigned: BTreeMap<AttemptId, (usize, u64)>,
     /// Each attempt's last known position in its lock's queue.
     pub(super) positions: BTreeMap<AttemptId, Vec<u8>>,
+    /// When the server drops each waiter, unless it sends another heartbeat.
+    pub(super) waiter_expiries: BTreeMap<AttemptId, u64>,
     pub(super) locks: Vec<LockHistory>,
     /// The local time at which each attempt last sent an acquire, heartbeat or renewal.
     pub(super) last_sent: BTreeMap<AttemptId, u64>,
