@@ -24,6 +24,7 @@ import leasehold.testing.TestStore;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.springframework.integration.util.CheckedCallable;
 
 /** The contract of Spring Integration's {@code LockRegistry}. examples/frameworks/jvm tests it in Spring Boot. */
 @Timeout(60)
@@ -68,6 +69,24 @@ class LockRegistryTest {
             throw new IOException();
         }));
         assertFalse(client.isLocked("a"));
+    }
+
+    /** This compiles only if the methods declare the callback's exception. */
+    @Test
+    void executeLockedDeclaresCheckedExceptions() throws InterruptedException, TimeoutException {
+        CheckedCallable<String, IOException> failing = () -> {
+            throw new IOException("failed");
+        };
+        try {
+            fail(locks.executeLocked("a", failing));
+        } catch (IOException error) {
+            assertEquals("failed", error.getMessage());
+        }
+        try {
+            fail(locks.executeLocked("a", Duration.ZERO, failing));
+        } catch (IOException error) {
+            assertEquals("failed", error.getMessage());
+        }
     }
 
     @Test

@@ -22,6 +22,7 @@ private val ACQUIRED: ThreadLocal<MutableSet<LeaseHandle>> = ThreadLocal.withIni
 
 private fun enter(lease: Lease): List<Lease> {
     lease.native.setScoped()
+    UsedLeases.add(lease)
     return ENCLOSING.get() + lease
 }
 

@@ -43,7 +43,10 @@ public class JavaLock internal constructor(
      */
     public val lease: BlockingLease get() = BlockingLease(currentHold().lease)
 
-    /** Whether the current thread has acquired the lock, and its lease is still valid. If not, it need not [unlock]. */
+    /**
+     * Whether the current thread has acquired the lock, and its lease is still valid. If not, it need not [unlock], so the loss
+     * does not fail the Spring transactions that it begins afterwards, except within `executeLocked`.
+     */
     public val isHeldByCurrentThread: Boolean get() = holds[lock.name]?.reportHeld() == true
 
     /**
@@ -108,6 +111,6 @@ public class JavaLock internal constructor(
         return true
     }
 
-    private fun currentHold(): Hold = holds[lock.name]?.takeIf { it.isLocked }
+    internal fun currentHold(): Hold = holds[lock.name]?.takeIf { it.isLocked }
         ?: throw IllegalMonitorStateException("the current thread has not acquired lock ${quote(lock.name)}")
 }

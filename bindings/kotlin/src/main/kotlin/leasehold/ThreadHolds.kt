@@ -13,8 +13,14 @@ internal class Hold(val lease: Lease, private val table: ThreadHolds) {
     private var acquisitions = 1L
     private var transactions = 0
 
-    /** Whether the thread was told that the lease has ended. It may then never unlock. */
+    /** The number of running blocks that end with an unlock. */
+    private var blocks = 0
+
+    /** Whether the thread was told that the lease has ended. */
     private var isEndReported = false
+
+    /** Whether the thread may never unlock. Outside a block, the lease must then not fail its later transactions. */
+    private var isGivenUp = false
 
     /** Whether the thread has an acquisition to undo. */
     val isLocked: Boolean
@@ -22,7 +28,7 @@ internal class Hold(val lease: Lease, private val table: ThreadHolds) {
 
     /** Whether the thread may be working under the lease. */
     val isInUse: Boolean
-        @Synchronized get() = isLocked && !isEndReported
+        @Synchronized get() = blocks > 0 || transactions > 0 || (isLocked && !isGivenUp)
 
     private val isUnused: Boolean get() = acquisitions == 0L && transactions == 0
 
@@ -30,7 +36,10 @@ internal class Hold(val lease: Lease, private val table: ThreadHolds) {
     @Synchronized
     fun reportHeld(): Boolean {
         val isHeld = lease.isHeld
-        if (!isHeld) reportEnd()
+        if (!isHeld) {
+            reportEnd()
+            giveUp()
+        }
         return isHeld && isLocked
     }
 
@@ -61,6 +70,21 @@ internal class Hold(val lease: Lease, private val table: ThreadHolds) {
     fun unlock() {
         releaseIfUnused { acquisitions-- }
         if (lease.lostReason != null) throw lease.lostError()
+    }
+
+    @Synchronized
+    fun giveUp() {
+        isGivenUp = true
+    }
+
+    /** Runs [body] as work under the lease, even if the thread learns of a loss meanwhile. */
+    fun <T> runBlock(body: () -> T): T {
+        synchronized(this) { blocks++ }
+        try {
+            return body()
+        } finally {
+            synchronized(this) { blocks-- }
+        }
     }
 
     @Synchronized
@@ -99,8 +123,10 @@ internal class ThreadHolds {
     /** Records a lease of the current thread. */
     fun add(lease: Lease): Hold {
         val hold = Hold(lease, this)
-        holds[hold.thread to lease.name] = hold
+        val replaced = holds.put(hold.thread to lease.name, hold)
+        replaced?.giveUp()
         EXIT_WATCH.get().holds.add(hold)
+        UsedLeases.add(lease)
         return hold
     }
 

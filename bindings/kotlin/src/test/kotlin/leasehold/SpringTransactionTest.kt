@@ -1,5 +1,6 @@
 package leasehold
 
+import java.time.Duration
 import java.util.UUID
 import java.util.concurrent.Callable
 import java.util.concurrent.Executors
@@ -9,6 +10,7 @@ import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertFalse
 import kotlin.test.assertTrue
+import kotlinx.coroutines.runBlocking
 import leasehold.spring.LeaseholdLockRegistry
 import leasehold.spring.LeaseholdTransactionListener
 import leasehold.testing.TestStore
@@ -16,6 +18,7 @@ import org.junit.jupiter.api.AfterEach
 import org.junit.jupiter.api.BeforeEach
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
+import org.springframework.integration.util.CheckedRunnable
 import org.springframework.jdbc.core.JdbcTemplate
 import org.springframework.jdbc.datasource.AbstractDataSource
 import org.springframework.jdbc.datasource.DataSourceTransactionManager
@@ -30,7 +33,8 @@ import org.springframework.transaction.support.TransactionTemplate
 @Timeout(120)
 internal class SpringTransactionTest {
     private val store = TestStore()
-    private val client = store.client().blocking()
+    private val suspending = store.client()
+    private val client = suspending.blocking()
     private val locks = LeaseholdLockRegistry(client)
     private val lock = locks.obtain("a")
 
@@ -138,6 +142,113 @@ internal class SpringTransactionTest {
             store.lose("a")
             assertFalse(lock.isHeldByCurrentThread)
         }
+    }
+
+    @Test
+    fun `a thread that skips unlock after a loss can commit later transactions`() {
+        lock.lock()
+        store.lose("a")
+        assertFalse(lock.isHeldByCurrentThread)
+        transaction(body = ::increment)
+        assertEquals(1, count())
+    }
+
+    @Test
+    fun `a loss in a later callback fails the commit`() = assertLossRollsBack {
+        lock.withLock {}
+        TransactionSynchronizationManager.registerSynchronization(object : TransactionSynchronization {
+            override fun beforeCommit(readOnly: Boolean) {
+                store.lose("a")
+                increment()
+            }
+        })
+    }
+
+    @Test
+    fun `executeLocked fails its transactions although the thread knows of the loss`() {
+        val body = CheckedRunnable<RuntimeException> {
+            store.lose("a")
+            assertFalse(lock.isHeldByCurrentThread)
+            assertFailsWith<LockLostException> { transaction(body = ::increment) }
+        }
+        assertFailsWith<LockLostException> { locks.executeLocked("a", body) }
+        assertFailsWith<LockLostException> { locks.executeLocked("a", Duration.ZERO, body) }
+        assertEquals(0, count())
+        transaction(body = ::increment)
+    }
+
+    @Test
+    fun `a failed re-entry fails transactions until the thread takes a new lease`() {
+        lock.lock()
+        store.lose("a")
+        assertFailsWith<LockLostException> { lock.lock() }
+        assertFailsWith<LockLostException> { transaction(body = ::increment) }
+        lock.withLock { transaction(body = ::increment) }
+        assertEquals(1, count())
+    }
+
+    @Test
+    fun `a loss fails the commit if the thread skips an unlock that is not deferred`() {
+        locks.isReleaseDeferred = false
+        for (immediate in listOf(lock, client.lock("a").asJavaLock())) {
+            assertFailsWith<LockLostException> {
+                transaction {
+                    immediate.lock()
+                    increment()
+                    store.lose("a")
+                    assertFalse(immediate.isHeldByCurrentThread)
+                }
+            }
+        }
+        assertEquals(0, count())
+    }
+
+    @Test
+    fun `a loss that the transaction catches fails the commit`() {
+        fun writeAndLose() {
+            increment()
+            store.lose("a")
+        }
+        val blocks = listOf(
+            { client.withLock("a") { writeAndLose() } },
+            { client.lock("a").asJavaLock().withLock(::writeAndLose) },
+            { runBlocking { suspending.withLock("a") { writeAndLose() } } },
+        )
+        for (block in blocks) {
+            assertFailsWith<LockLostException> {
+                transaction { assertFailsWith<LockLostException>(block = block) }
+            }
+        }
+        assertEquals(0, count())
+    }
+
+    @Test
+    fun `a loss after a deferred unlock also fails an inner transaction`() = assertLossRollsBack {
+        lock.withLock {}
+        transaction(PROPAGATION_REQUIRES_NEW) {
+            increment()
+            store.lose("a")
+        }
+    }
+
+    @Test
+    fun `an inner transaction can record the loss of a block that has ended`() {
+        assertFailsWith<LockLostException> {
+            transaction {
+                assertFailsWith<LockLostException> { client.withLock("a") { store.lose("a") } }
+                transaction(PROPAGATION_REQUIRES_NEW, ::increment)
+            }
+        }
+        assertEquals(1, count())
+    }
+
+    @Test
+    fun `a lease that was released in time does not fail the commit`() {
+        transaction {
+            client.withLock("a") { increment() }
+            store.advance(Duration.ofHours(1))
+        }
+        assertEquals(1, count())
     }
 
     @Test

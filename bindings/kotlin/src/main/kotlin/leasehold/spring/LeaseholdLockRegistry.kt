@@ -1,5 +1,6 @@
 package leasehold.spring
 
+import java.time.Duration
 import java.util.UUID
 import leasehold.BlockingClient
 import leasehold.JavaLock
@@ -7,6 +8,8 @@ import leasehold.LockOptions
 import leasehold.ThreadHolds
 import leasehold.invalidInput
 import org.springframework.integration.support.locks.LockRegistry
+import org.springframework.integration.util.CheckedCallable
+import org.springframework.integration.util.CheckedRunnable
 
 /**
  * A `LockRegistry` for Spring Integration 7. Add `spring-integration-core` to your dependencies.
@@ -52,4 +55,24 @@ public class LeaseholdLockRegistry @JvmOverloads constructor(
             "the lock key is a ${lockKey.javaClass.name}: expected a String, UUID, Integer or Long; pass the object's id instead",
         )
     }
+
+    // These overrides are synthetic so that Java sees the interface's `throws E`, which Kotlin cannot declare.
+
+    @JvmSynthetic
+    override fun <E : Throwable> executeLocked(lockKey: Any, runnable: CheckedRunnable<E>): Unit =
+        super.executeLocked(lockKey, CheckedRunnable<E> { runBlock(lockKey, runnable::run) })
+
+    @JvmSynthetic
+    override fun <E : Throwable> executeLocked(lockKey: Any, waitLockDuration: Duration, runnable: CheckedRunnable<E>): Unit =
+        super.executeLocked(lockKey, waitLockDuration, CheckedRunnable<E> { runBlock(lockKey, runnable::run) })
+
+    @JvmSynthetic
+    override fun <T, E : Throwable> executeLocked(lockKey: Any, callable: CheckedCallable<T, E>): T =
+        super.executeLocked(lockKey, CheckedCallable<T, E> { runBlock(lockKey, callable::call) })
+
+    @JvmSynthetic
+    override fun <T, E : Throwable> executeLocked(lockKey: Any, waitLockDuration: Duration, callable: CheckedCallable<T, E>): T =
+        super.executeLocked(lockKey, waitLockDuration, CheckedCallable<T, E> { runBlock(lockKey, callable::call) })
+
+    private fun <T> runBlock(lockKey: Any, body: () -> T): T = obtain(lockKey).currentHold().runBlock(body)
 }

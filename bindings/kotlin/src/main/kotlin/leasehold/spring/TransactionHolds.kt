@@ -11,7 +11,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 internal class TransactionHolds private constructor() : TransactionSynchronization {
     private val holds = LinkedHashSet<Hold>()
 
-    /** Spring rolls the transaction back if this throws. */
+    /** Protects a manager without a [LeaseholdTransactionListener], which checks again after all other callbacks. */
     override fun beforeCommit(readOnly: Boolean) = holds.forEach { it.lease.check() }
 
     override fun afterCompletion(status: Int) {
