@@ -15,8 +15,9 @@
 //!
 //! * a Sentinel that voted for a failover learns its result, which normally takes up to 2 s;
 //! * no replica is attached, found by the Sentinels and detached again between two of this client's
-//!   rounds, which are at most 5 s apart;
-//! * a client that has never reached a majority hears from a Sentinel that knows all replicas. One that
+//!   rounds, which are at most [`MAX_GAP`] apart. After a longer gap, as when the client was paused, it
+//!   counts as a new client;
+//! * a new client that has not reached a majority hears from a Sentinel that knows all replicas. One that
 //!   was set up during a partition may not, so its word that there are none does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,10 @@ use crate::url::format_address;
 pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(50);
 /// How long a new client waits for a majority of the listed Sentinels once one has responded.
 const MAJORITY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The longest time between two lists of the replicas in which none is assumed to have come and gone.
+/// An idle client asks every 5 s, and a Sentinel every 10 s.
+const MAX_GAP: Duration = Duration::from_secs(10);
 
 /// A server that can tell whether the primary has been replaced.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -102,6 +107,10 @@ pub(super) struct Witnesses {
     /// The number of all Sentinels, including those that this client cannot reach.
     sentinel_count: usize,
     has_hidden_replicas: bool,
+    /// When the replicas were last listed, by a Sentinel or by the primary.
+    listed_at: BootTime,
+    /// Since when they have been listed without a gap.
+    watched_since: BootTime,
     first_view_at: Option<BootTime>,
     primary: Option<Primary>,
 }
@@ -192,6 +201,13 @@ impl Witnesses {
                 status.error = None;
                 status.reported_at = Some(sent);
                 status.report = Some(report);
+                if !witness.is_replica() {
+                    if now.since(self.listed_at) > MAX_GAP {
+                        // The other requests of this round may have been sent a little earlier.
+                        self.watched_since = now.before(REFRESH_TIMEOUT);
+                    }
+                    self.listed_at = self.listed_at.max(sent);
+                }
             }
             Err(error) => status.error = Some(error),
         }
@@ -207,7 +223,10 @@ impl Witnesses {
     /// Returns when the current primary was last known not to have been replaced.
     pub(super) fn confirmed_at(&self) -> Option<BootTime> {
         let by_sentinels = self.named_by_majority(|_, _| true);
-        let knows_replicas = self.has_replicas() || by_sentinels.is_some();
+        let is_current = |at: Option<BootTime>| at >= Some(self.watched_since);
+        let has_view =
+            self.statuses.values().any(|it| it.view().is_some() && is_current(it.reported_at));
+        let knows_replicas = (has_view && self.has_replicas()) || is_current(by_sentinels);
         by_sentinels.max(self.confirmed_by_replicas().filter(|_| knows_replicas))
     }
 

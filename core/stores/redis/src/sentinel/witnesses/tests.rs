@@ -89,8 +89,23 @@ fn only_a_majority_can_tell_that_there_are_no_replicas() {
     assert_eq!(witnesses.confirmed_at(), None);
     report(&mut witnesses, 1, at(0), unreplicated);
     assert_eq!(witnesses.confirmed_at(), Some(at(0)));
-    replicate(&mut witnesses, OLD, at(60), "a", &[]);
+    (1..=12).for_each(|round| replicate(&mut witnesses, OLD, at(5 * round), "a", &[]));
     assert_eq!(witnesses.confirmed_at(), Some(at(60)));
+}
+
+/// A replica may have been added and promoted while the client was paused.
+#[test]
+fn servers_confirm_nothing_after_a_gap_until_a_sentinel_responds() {
+    let mut witnesses = confirmed(0, OLD);
+    let ask_servers = |witnesses: &mut Witnesses, now| {
+        [OLD, NEW].into_iter().for_each(|server| replicate(witnesses, server, now, "a", &[]));
+    };
+    ask_servers(&mut witnesses, at(30));
+    ask_servers(&mut witnesses, at(31));
+    assert_eq!(witnesses.confirmed_at(), Some(at(0)));
+    report(&mut witnesses, 0, at(32), view(0, 0, OLD));
+    ask_servers(&mut witnesses, at(33));
+    assert_eq!(witnesses.confirmed_at(), Some(at(33)));
 }
 
 #[test]
