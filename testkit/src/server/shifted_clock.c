@@ -22,3 +22,10 @@ int gettimeofday(struct timeval *now, void *zone) {
   now->tv_usec = precise.tv_nsec / 1000;
   return status;
 }
+
+time_t time(time_t *result) {
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  if (result) *result = now.tv_sec;
+  return now.tv_sec;
+}

@@ -43,7 +43,7 @@ const SCRIPT_COMMANDS: [(&str, &[&str]); 20] = [
 
 /// Those of them that Redlock's scripts call.
 #[cfg(feature = "native")]
-const REDLOCK_COMMANDS: &str = "GET SET DEL PTTL PEXPIRE HMGET HSET ZADD ZSCORE ZREMRANGEBYSCORE";
+const REDLOCK_COMMANDS: &str = "MGET SET DEL PTTL PEXPIRE";
 
 /// Checks the version, eviction policy, persistence, replication and clock of the server behind
 /// `transport`. It fails only if the server cannot be reached.
@@ -220,7 +220,9 @@ pub(crate) async fn check_scripts(
             vec![call("PUBLISH", &[channel, ""]), ("PUBSUB|NUMSUB", count)]
         }
         #[cfg(feature = "native")]
-        ScriptSet::Redlock => vec![call("INFO", &["server"])],
+        ScriptSet::Redlock => {
+            vec![call("INFO", &["server"]), call("GETRANGE", &[&keys[0], "0", "0"])]
+        }
     });
     let on_keys = SCRIPT_COMMANDS.into_iter().filter(|(name, _)| scripts.calls(name));
     commands.extend(on_keys.map(|(name, args)| call(name, &[&[&*keys[0]], args].concat())));

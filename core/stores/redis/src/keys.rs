@@ -128,11 +128,36 @@ impl KeyLayout {
         keys.chain(dual).chain(self.absent_key(name))
     }
 
-    /// Returns a lock's keys in the order in which a Redlock node reads them.
+    /// Returns a lock's keys in the order in which a Redlock node reads them, with the tombstones of
+    /// `attempts`. There is at least one.
     #[cfg(feature = "native")]
-    pub(crate) fn redlock_keys<'a>(&'a self, name: &'a Name) -> [Key<'a>; 4] {
-        let ([state, _, _, tombstones], last_token) = self.internal_keys(name);
-        [Key::new([&self.prefix, name.as_str()]), state, tombstones, last_token]
+    pub(crate) fn redlock_keys<'a>(
+        &'a self,
+        name: &'a Name,
+        attempts: &'a [&'a str],
+    ) -> impl Iterator<Item = Key<'a>> {
+        let tag = self.tag(name);
+        let tombstone = move |attempt: &&'a str| {
+            Key::new([&self.prefix, INTERNAL, tag, "}:ended:", attempt, ":", name.as_str()])
+        };
+        let own = [
+            Key::new([&self.prefix, name.as_str()]),
+            self.last_token_key(tag),
+            tombstone(&attempts[0]),
+            self.internal(tag, "replaced", name.as_str()),
+        ];
+        own.into_iter().chain(attempts[1..].iter().map(tombstone))
+    }
+
+    /// Returns the `SCAN` pattern for the lock keys of names that start with `name_prefix`.
+    #[cfg(feature = "native")]
+    pub(crate) fn redlock_pattern(&self, name_prefix: &str) -> String {
+        format!("{}{}*", escape(&self.prefix), escape(name_prefix))
+    }
+
+    #[cfg(feature = "native")]
+    pub(crate) fn name_of_redlock_key(&self, key: &str) -> Option<Name> {
+        Name::new(key.strip_prefix(&self.prefix)?).ok()
     }
 
     /// Returns the keys of a key-value entry, of its watchers, and of its slot's last token.
@@ -174,10 +199,6 @@ impl KeyLayout {
     }
 
     fn pattern(&self, kind: &str, name_prefix: &str) -> String {
-        let escape = |text: &str| -> String {
-            let escaped = |c| "*?[]\\^-".contains(c).then_some('\\').into_iter().chain([c]);
-            text.chars().flat_map(escaped).collect()
-        };
         let kind = escape(&self.kind(kind).concat());
         format!("{}{INTERNAL}????}}:{kind}:{}*", escape(&self.prefix), escape(name_prefix))
     }
@@ -204,6 +225,12 @@ impl KeyLayout {
             dialect => [dialect.name(), ".", kind],
         }
     }
+}
+
+/// Makes `text` match itself in a `SCAN` pattern.
+fn escape(text: &str) -> String {
+    let escaped = |c| "*?[]\\^-".contains(c).then_some('\\').into_iter().chain([c]);
+    text.chars().flat_map(escaped).collect()
 }
 
 /// Returns the key that a library treats as the lock, and its signal key if it has one.

@@ -9,7 +9,7 @@ use super::error::Failure;
 use super::transport::send_idempotent;
 use super::{ConnectionRole, RedisConfig, Transport};
 
-/// The expression that reads the clock in `common.lua`.
+/// The expression that reads the clock in `clock.lua`.
 const SERVER_CLOCK: &str = "redis.call('TIME')";
 
 /// One script.
@@ -40,7 +40,8 @@ pub(super) struct Scripts {
 impl Scripts {
     pub(super) fn new(config: &RedisConfig) -> Self {
         let clock = config.clock.unwrap_or(SERVER_CLOCK);
-        let common = include_str!("lua/common.lua").replace(SERVER_CLOCK, clock);
+        let clock = include_str!("lua/clock.lua").replace(SERVER_CLOCK, clock);
+        let common = [include_str!("lua/common.lua"), &clock].concat();
         let layout = config.dialect.layout();
         let dual = config.dual.map_or("", |it| it.name());
         let dual_layout = config.dual.map_or("false".to_owned(), |it| format!("'{}'", it.layout()));

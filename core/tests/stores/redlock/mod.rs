@@ -33,6 +33,7 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     repair::single_copy_does_not_displace_a_successor,
     repair::copy_reaches_a_restarted_node_that_has_granted_other_locks,
     offers::free_lock_takes_one_round_trip,
+    offers::free_cycle_is_ten_commands_per_node,
     offers::offer_below_a_stored_token_is_declined,
     offers::node_that_has_lost_its_tokens_declines_offers,
     offers::lost_race_does_not_keep_the_winner_off_a_node,
@@ -70,6 +71,9 @@ pub(crate) fn tests() -> Vec<Test> {
     tests.push(Test::new(Tier::Rest, "redlock::tls_is_used_for_all_nodes", tls));
     let clocks = || completion("redis", votes::one_wrong_clock_does_not_move_the_tokens());
     tests.push(Test::new(Tier::Rest, "redlock::one_wrong_clock_does_not_move_the_tokens", clocks));
+    let name = "redlock::doctor_reports_a_quarantine_that_a_corrected_clock_prolongs";
+    let doctor = votes::doctor_reports_a_quarantine_that_a_corrected_clock_prolongs;
+    tests.push(Test::new(Tier::Rest, name, move || completion("redis", doctor())));
     let redsync = move || {
         let run =
             || on_nodes("redis", &plain(), features::redsync_and_leasehold_exclude_each_other);

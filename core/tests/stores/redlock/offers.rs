@@ -32,6 +32,21 @@ fn client_with_offers(nodes: &Redlock) -> (Client, Vec<Proxy>) {
     (client, proxies)
 }
 
+pub(super) fn free_cycle_is_ten_commands_per_node(nodes: &Redlock) {
+    let (client, proxies) = client_with_offers(nodes);
+    let commands = |_| {
+        nodes.0[0].reset_stats();
+        cycle(&client, &proxies);
+        let stats = || nodes.0[0].commandstats();
+        eventually("the node has the release", || stats().contains_key("del"));
+        let mut stats = stats();
+        // The test reads them with `INFO`, which one of the ten is too.
+        stats.retain(|name, _| !["info", "config|resetstat"].contains(&name.as_str()));
+        stats.values().map(|(calls, _)| calls).sum::<u64>() + 1
+    };
+    assert_eq!((0..5).map(commands).min(), Some(10));
+}
+
 fn last_token(nodes: &Redlock, node: usize) -> String {
     let keys = LockKeys::new("", Dialect::Plain, &Name::new("x").expect("a name"));
     nodes.0[node].admin(&["GET", &keys.last_token]).text()
@@ -71,7 +86,7 @@ pub(super) fn lost_race_does_not_keep_the_winner_off_a_node(nodes: &Redlock) {
     nodes.0[0].reset_stats();
     assert!(is_busy(&client, "x"));
     eventually("the lease is withdrawn", || nodes.0[0].commandstats().contains_key("del"));
-    assert_eq!(nodes.0[0].commandstats()["set"].0, 3, "the key, the token, and its undo");
+    assert_eq!(nodes.0[0].commandstats()["set"].0, 4, "the key, the token, its undo, a tombstone");
     assert_eq!(last_token(nodes, 0), "7");
 }
 

@@ -72,7 +72,8 @@ pub(super) fn grant_replaces_a_key_whose_release_was_missed(nodes: &Redlock) {
 }
 
 fn await_one_lease(nodes: &Redlock) {
-    let value = |node: usize| nodes.0[node].admin(&["GET", "x"]);
+    // The record starts with a marker and the attempt id.
+    let value = |node: usize| nodes.0[node].admin(&["GETRANGE", "x", "0", "41"]);
     eventually("all nodes have the same lease", || (1..3).all(|node| value(node) == value(0)));
     await_all_nodes(nodes, "x");
 }

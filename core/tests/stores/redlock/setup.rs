@@ -58,8 +58,8 @@ pub(super) fn documented_acl_is_sufficient(nodes: &Redlock) {
         Vec::from_iter(findings.filter(|it| it.code == "MISSING_PERMISSION").map(|it| it.message))
     };
     assert_eq!(denied(), [""; 0]);
-    nodes.0[1].admin(&["ACL", "SETUSER", "locks", "-zadd"]);
-    assert_eq!(denied(), [format!("{}: the user may not run ZADD", nodes.0[1].address())]);
+    nodes.0[1].admin(&["ACL", "SETUSER", "locks", "-pexpire"]);
+    assert_eq!(denied(), [format!("{}: the user may not run PEXPIRE", nodes.0[1].address())]);
 }
 
 /// Each test server has a CA of its own.

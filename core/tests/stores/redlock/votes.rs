@@ -65,7 +65,29 @@ pub(super) fn one_wrong_clock_does_not_move_the_tokens() -> Result<(), String> {
         // With node 2 busy, the wrong clock is one of the two that vote.
         tokens.extend([2, 0, 2].map(|absent| token_without(&nodes, &client, absent)));
     }
+    // With node 2 down, only the client's clock can tell which of the other two is right.
+    for shift in [-3600, 3600, 0] {
+        clock.set(shift);
+        nodes.restart();
+        nodes.0[2].kill();
+        tokens.push(acquire(&connect(&nodes.url()), "x", TTL).fencing_token().unwrap());
+    }
     assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
+    Ok(())
+}
+
+pub(super) fn doctor_reports_a_quarantine_that_a_corrected_clock_prolongs() -> Result<(), String> {
+    let clock = ShiftedClock::new()?;
+    clock.set(86_400);
+    let setup = RedisSetup::new(ServerKind::Redis);
+    let corrected = RedisServer::start(&setup.clone().clock(&clock))?;
+    let nodes = Redlock([corrected, RedisServer::start(&setup)?, RedisServer::start(&setup)?]);
+    clock.set(0);
+    let client = connect(&nodes.url_with_parameters("max_ttl=1s"));
+    eventually("the node is reported", || {
+        let findings = block_on(client.diagnose()).expect("findings");
+        findings.iter().any(|finding| finding.message.contains("its clock was set back"))
+    });
     Ok(())
 }
 
@@ -96,7 +118,7 @@ pub(super) fn delayed_abort_spares_a_later_round(nodes: &Redlock) {
     let client = connect(&url);
     (1..3).for_each(|node| nodes.occupy(node, "x"));
     assert!(is_busy(&client, "x"));
-    eventually("the abort script is loaded", || nodes.0[0].commandstats().contains_key("zadd"));
+    eventually("the abort script is loaded", || nodes.0[0].commandstats().contains_key("del"));
     let trigger = proxies[0].add_trigger(Direction::ToServer, "abort", Action::Hold, 1);
     let lease = std::thread::scope(|scope| {
         let lock = client.lock("x").ttl(TIMEOUT).renew(false).wait(TIMEOUT);
@@ -146,7 +168,7 @@ pub(super) fn locks_of_one_slot_share_a_token_but_not_their_failures(nodes: &Red
         let lease = first.join().expect("no panic").expect("a response").expect("confirmed");
         block_on(lease.release());
     });
-    let is_bounded = |key: &str| key.ends_with(":token") || key.contains(":tombstones:");
+    let is_bounded = |key: &str| key.ends_with(":token") || key.contains(":ended:");
     eventually("only the token and short tombstones are left", || {
         nodes
             .0

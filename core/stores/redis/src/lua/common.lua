@@ -1,11 +1,8 @@
--- Helpers for every script. All times are milliseconds of the server's clock.
+-- Helpers for every script. All durations are milliseconds.
 --
 -- ARGV[1] names the operation, for readers of SLOWLOG and MONITOR. Scripts consume their other
 -- arguments and their keys in order.
 local call = redis.call
-local time = redis.call('TIME')
-local now_us = time[1] * 1000000 + time[2]
-local now = math.floor(now_us / 1000)
 
 -- How long an ended attempt is rejected. This is longer than any request can be in flight.
 local ENDED_TOMBSTONE_TTL = 60000
@@ -32,10 +29,6 @@ local function checked_token(token)
   if token > MAX_TOKEN then error('LEASEHOLD_TOKEN_OVERFLOW') end
   return token
 end
-
--- Returns the last of `count` new tokens. Each hash slot keeps its last token in a key that never
--- expires, and the clock keeps tokens increasing if that key is lost.
-local function next_token(previous, count) return checked_token(math.max(previous + count, now_us)) end
 
 -- Returns the PX value for a key that must be gone after `duration`. Redis deletes a key only once
 -- the clock has passed its expiry.

@@ -85,7 +85,7 @@ impl RedlockStore {
         if let Some(held) = votes.lease() {
             return Ok(self.grant(&lease, &ballot, held, sent));
         }
-        let token = choose_token(&votes, self.nodes.clock_us().unwrap_or(0));
+        let token = choose_token(&votes, self.nodes.token_time_us());
         if let Some(token) = token {
             let sent = self.env.now();
             let confirm = self.call(&self.scripts.confirm, &lease, (terms, token));

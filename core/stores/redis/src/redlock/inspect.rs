@@ -8,7 +8,7 @@ use leasehold_engine::raw::limits::MAX_TTL;
 use leasehold_engine::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo, Name, Result,
 };
-use redis::cmd;
+use redis::{Value, cmd};
 
 use super::RedlockStore;
 use super::ballot::{Ballot, Tally};
@@ -17,6 +17,7 @@ use super::scripts::Reply;
 use crate::ConnectionRole;
 use crate::codec::{decode, list, millis, text};
 use crate::error::foreign_key;
+use crate::scripts::{Invocation, Script};
 
 const SCAN_COUNT: u32 = 1000;
 const INSPECT_BATCH: usize = 100;
@@ -28,15 +29,15 @@ impl RedlockStore {
         Ok(LockInfo::new(name, (holders, count), (Vec::new(), 0)))
     }
 
-    /// Returns a page of the held locks. Each has state on at least one node of any majority.
+    /// Returns a page of the held locks. Each has a record on at least one node of any majority.
     pub(super) async fn list(&self, page: Page<'_>) -> Result<Vec<LockInfo>> {
         let scan_names = async {
-            let pattern = self.keys.state_pattern(page.prefix);
+            let pattern = self.keys.redlock_pattern(page.prefix);
             let ballot = Ballot::start(&self.nodes, ConnectionRole::Requests, |nodes, index| {
-                scan(nodes, index, pattern.clone())
+                scan(nodes, index, pattern.clone(), Arc::clone(&self.scripts.list))
             });
             let keys = ballot.majority().await?.into_iter().flatten();
-            Ok(keys.filter_map(|key| self.keys.name_of_key(key)).collect())
+            Ok(keys.filter_map(|key| self.keys.name_of_redlock_key(key)).collect())
         };
         let inspect = |names: Vec<_>| async move {
             try_join_all(names.iter().map(|name| self.lock_info(name))).await
@@ -63,7 +64,7 @@ impl RedlockStore {
         }
         // The holder reads the reason at its next renewal.
         let tombstone_ttl = if is_foreign { 0 } else { millis(store_ttl.min(MAX_TTL)) };
-        let call = self.call_as(&self.scripts.force_release, name, &id, tombstone_ttl);
+        let call = self.call_as(&self.scripts.force_release, name, &[&id], tombstone_ttl);
         // Another library may use the same value for its next lease, which a late call would end.
         let call = if is_foreign { call } else { self.repeated(call, store_ttl.min(MAX_TTL)) };
         let ballot = Ballot::send(&self.nodes, call);
@@ -73,8 +74,10 @@ impl RedlockStore {
     }
 
     async fn holder(&self, name: &Name) -> Result<Option<(String, HolderInfo)>> {
-        let ballot =
-            Ballot::send(&self.nodes, self.call_as(&self.scripts.inspect, name, "", None::<u64>));
+        let ballot = Ballot::send(
+            &self.nodes,
+            self.call_as(&self.scripts.inspect, name, &[""], None::<u64>),
+        );
         let is_decided = |tally: &Tally<'_>| {
             tally.has_quorum()
                 && tally.holder().is_none_or(|(id, _)| tally.is_majority(tally.keys_of(id)))
@@ -104,18 +107,30 @@ impl<'a> Tally<'a> {
     }
 }
 
-/// Returns one node's keys that match `pattern`.
-async fn scan(nodes: Arc<Nodes>, index: usize, pattern: String) -> Result<Vec<String>> {
+/// Returns one node's keys that match `pattern`, and that the script `filter` selects.
+async fn scan(
+    nodes: Arc<Nodes>,
+    index: usize,
+    pattern: String,
+    filter: Arc<Script>,
+) -> Result<Vec<String>> {
+    let texts = |keys: &Value| -> Option<Vec<_>> {
+        Some(list(keys)?.iter().filter_map(text).map(str::to_owned).collect())
+    };
     let mut cursor = "0".to_owned();
     let mut found = Vec::new();
     loop {
         let mut scan = cmd("SCAN");
         scan.arg((&cursor, "MATCH", &pattern, "COUNT", SCAN_COUNT));
-        cursor = decode("SCAN", nodes.query(index, scan).await?, |page| {
+        let keys;
+        (cursor, keys) = decode("SCAN", nodes.query(index, scan).await?, |page| {
             let [cursor, keys] = list(page)? else { return None };
-            found.extend(list(keys)?.iter().filter_map(text).map(str::to_owned));
-            text(cursor).map(str::to_owned)
+            Some((text(cursor)?.to_owned(), texts(keys)?))
         })?;
+        if !keys.is_empty() {
+            let locks = nodes.evaluate(index, &filter, &Invocation::new(keys)).await?;
+            found.extend(decode("a Redlock script", locks, texts)?);
+        }
         if cursor == "0" {
             return Ok(found);
         }

@@ -44,8 +44,9 @@ impl RedlockStore {
         self.capabilities.ensure_within_max_ttl("ttl", to.ttl, &to.name)?;
         let client = encode_resumer(request);
         let valid_until = lease_deadline(self.env.now(), to.ttl);
-        let transfer =
-            self.call(&self.scripts.transfer, to, (durations(to), from.to_hex(), client));
+        let [to_id, from_id] = [to.attempt_id, *from].map(|id| id.to_hex());
+        let args = (durations(to), &from_id, client);
+        let transfer = self.call_as(&self.scripts.transfer, &to.name, &[&to_id, &from_id], args);
         let ballot = Ballot::send(&self.nodes, transfer);
         let tally = ballot.tally(is_decided).await;
         let Some(held) = tally.lease() else {

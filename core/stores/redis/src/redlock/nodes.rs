@@ -115,6 +115,18 @@ impl Nodes {
         }
     }
 
+    /// Runs a script on one node, and returns its reply as it is.
+    pub(super) async fn evaluate(
+        &self,
+        index: usize,
+        script: &Script,
+        invocation: &Invocation,
+    ) -> Result<Value> {
+        let transport = &self.nodes[index].transport;
+        let send = script.call_each(transport, ConnectionRole::Requests, from_ref(invocation));
+        Ok(self.with_timeout(index, send).await?.values.pop().unwrap_or_default())
+    }
+
     /// Runs a command on one node.
     pub(super) async fn query(&self, index: usize, command: Cmd) -> Result<Value> {
         self.with_timeout(index, query(&self.nodes[index].transport, command)).await
@@ -142,6 +154,17 @@ impl Nodes {
         self.clocks_us().into_iter().nth_back(self.count() / 2)
     }
 
+    /// Returns the time that a new fencing token must have reached. If no majority agrees on it, as when
+    /// one node is down and another is wrong, this client's clock decides between the nodes' clocks.
+    pub(super) fn token_time_us(&self) -> u64 {
+        let reached = self.clock_us().unwrap_or(0);
+        if self.clocks_agree() {
+            return reached;
+        }
+        let latest = self.clocks_us().pop().unwrap_or(0);
+        self.env.timestamp().wall_us.min(latest).max(reached)
+    }
+
     /// Returns whether the clocks of a majority are known, and are close to each other. Otherwise
     /// [`clock_us`](Self::clock_us) may be the time of a node that is behind.
     pub(super) fn clocks_agree(&self) -> bool {
@@ -165,7 +188,9 @@ impl Nodes {
 
     fn record(&self, index: usize, report: &Report<'_>) {
         let seen = &mut lock(&self.seen)[index];
-        seen.clock = Some((report.clock_us, self.env.now()));
+        if report.clock_us > 0 {
+            seen.clock = Some((report.clock_us, self.env.now()));
+        }
         if !report.run_id.is_empty() {
             report.run_id.clone_into(&mut seen.run_id);
         }

@@ -21,17 +21,21 @@ pub(super) struct Scripts {
     pub(super) transfer: Arc<Script>,
     pub(super) inspect: Arc<Script>,
     pub(super) force_release: Arc<Script>,
+    pub(super) list: Arc<Script>,
 }
 
 impl Scripts {
     pub(super) fn new() -> Self {
         let common = include_str!("../lua/common.lua");
+        let keys = include_str!("lua/keys.lua");
+        let clock = include_str!("../lua/clock.lua");
         let node = include_str!("lua/node.lua");
         macro_rules! script {
-            ($name:literal) => {
+            ($name:literal) => { script!($name, common, keys, clock, node) };
+            ($name:literal, $($part:ident),*) => {
                 Arc::new(Script::new(
                     $name,
-                    &[common, node, include_str!(concat!("lua/", $name, ".lua"))],
+                    &[$($part,)* include_str!(concat!("lua/", $name, ".lua"))],
                     true,
                 ))
             };
@@ -42,10 +46,11 @@ impl Scripts {
             abort: script!("abort"),
             renew: script!("renew"),
             repair: script!("repair"),
-            release: script!("release"),
+            release: script!("release", common, keys),
             transfer: script!("transfer"),
             inspect: script!("inspect"),
             force_release: script!("force_release"),
+            list: script!("list",),
         }
     }
 }
@@ -84,6 +89,7 @@ pub(super) struct NodeLease {
 pub(super) struct Report<'a> {
     /// Empty if the script has not read it.
     pub(super) run_id: &'a str,
+    /// 0 if the script has not read it.
     pub(super) clock_us: u64,
 }
 

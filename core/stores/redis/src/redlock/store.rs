@@ -67,26 +67,27 @@ impl RedlockStore {
         }
     }
 
-    /// Builds a call of `script` for a lease. `args` follow those that `lua/node.lua` reads.
+    /// Builds a call of `script` for a lease. `args` follow those that `lua/keys.lua` reads.
     pub(super) fn call(
         &self,
         script: &Arc<Script>,
         lease: &LeaseRef,
         args: impl ToRedisArgs,
     ) -> Call {
-        self.call_as(script, &lease.name, &lease.attempt_id.to_hex(), args)
+        self.call_as(script, &lease.name, &[&lease.attempt_id.to_hex()], args)
     }
 
-    /// Like [`call`](Self::call), with any owner's id.
+    /// Like [`call`](Self::call), with any owner's id, and then the ids of other attempts whose
+    /// tombstones the script writes.
     pub(super) fn call_as(
         &self,
         script: &Arc<Script>,
         name: &Name,
-        id: &str,
+        ids: &[&str],
         args: impl ToRedisArgs,
     ) -> Call {
-        let keys = self.keys.redlock_keys(name);
-        let invocation = Invocation::new(keys).arg((millis(self.quarantine), id, args));
+        let keys = self.keys.redlock_keys(name, ids);
+        let invocation = Invocation::new(keys).arg((millis(self.quarantine), ids[0], args));
         Call {
             script: Arc::clone(script),
             invocation,

@@ -8,5 +8,5 @@ if own and own.round <= round then
   -- being copied here.
   if own.token == last_token then call('SET', last_token_key, int(own.floor)) end
 end
-put_tombstone(attempt .. ':' .. int(round), tombstone_ttl)
+put_tombstone(tombstone_key, tombstone, int(round), tombstone_ttl)
 return reply('not_held')

@@ -1,2 +1,2 @@
 -- Describes the key's owner.
-return value and busy() or reply('free')
+return (value or has_wrong_type()) and busy() or reply('free')

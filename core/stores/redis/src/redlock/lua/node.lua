@@ -1,27 +1,12 @@
--- One lock on one node. It follows lua/common.lua in every script.
---
---   lock key    the id of the attempt that has this node's vote, or another library's value
---   state       hash: that attempt's `attempt`, `round`, `token`, `floor`, `lock_delay` and `client`. The
---               token is 0 until the vote is confirmed. The floor is the last token before the record got its own.
---   tombstones  sorted set: ended attempts and rounds, by the time until which they are rejected
---   last token  the highest fencing token of the hash slot
---
--- The first arguments are the quarantine in milliseconds, and the attempt id.
-local lock_key = next_key()
-local state_key = next_key()
-local tombstones_key = next_key()
-local last_token_key = next_key()
-local quarantine, attempt = next_number(), next_arg()
+-- The node's identity, and the record in its lock key. It follows keys.lua and lua/clock.lua.
 
 -- The round of a lease that its holder has received. No abort applies to it.
 local FINAL_ROUND = MAX_TOKEN
--- The state outlives the lock key, which would otherwise look foreign for a moment.
-local STATE_MARGIN = 1000
 
 -- INFO is the slowest command here. A script that only follows a vote needs neither the node's identity
 -- nor its uptime.
 local operation = ARGV[1]
-local follows_vote = operation == 'confirm' or operation == 'abort' or operation == 'release'
+local follows_vote = operation == 'confirm' or operation == 'abort'
 local server = not follows_vote and call('INFO', 'server')
 
 -- A plain search is much faster than a pattern that is tried at each position.
@@ -34,16 +19,6 @@ local run_id = server and info('run_id') or ''
 
 local function reply(...) return { run_id, now_us, { ... } } end
 
-local value = redis.pcall('GET', lock_key)
-local wrong_type = type(value) == 'table'
-if wrong_type and not string.find(value.err, 'WRONGTYPE') then call('GET', lock_key) end
-
-local state = call('HMGET', state_key, 'floor', 'attempt', 'round', 'token', 'lock_delay', 'client')
-local last_token = tonumber(call('GET', last_token_key) or 0)
--- The record of the key's owner, unless the key is free or foreign.
-local holder = value and value == state[2] and { attempt = value, round = tonumber(state[3]),
-  token = tonumber(state[4]), floor = tonumber(state[1]), lock_delay = state[5], client = state[6] }
-local own = value == attempt and holder
 local stored_token = holder and holder.token
 
 -- Returns the least time since the node's start. INFO reports a difference of whole seconds, which can
@@ -56,49 +31,42 @@ local function quarantined()
   return quarantine > 0 and remaining > 0 and reply('quarantined', remaining)
 end
 
-local function has_tombstone(id)
-  return tonumber(call('ZSCORE', tombstones_key, id) or 0) > now
-end
+local function has_wrong_type() return not value and call('PTTL', lock_key) ~= -2 end
 
-local function put_tombstone(id, ttl)
-  call('ZREMRANGEBYSCORE', tombstones_key, '-inf', int(now))
-  call('ZADD', tombstones_key, 'GT', int(now + ttl), id)
-  call('PEXPIRE', tombstones_key, int(math.max(call('PTTL', tombstones_key), ttl)))
-end
-
--- Gives the key to `record.attempt` for `duration`. An owner's time is never shortened.
+-- Gives the key to `record.attempt` for `duration`. An owner's time is never shortened. Returns false,
+-- and changes nothing, if the key is not a string.
 local function save(record, duration)
-  if value == record.attempt then
-    duration = math.max(duration, call('PTTL', lock_key))
+  local has_new_token = record.token > 0 and record.token ~= stored_token
+  local floor = not has_new_token and record.floor or last_token
+  local text = table.concat({ 'leasehold', record.attempt, int(record.round), int(record.token), int(floor),
+    record.lock_delay, record.client }, ' ')
+  if own then
     -- Unlike SET, this is allowed when memory is full, and permits the script's later writes.
-    call('PEXPIRE', lock_key, int(duration))
-  else
-    call('SET', lock_key, record.attempt, 'PX', int(duration))
+    call('PEXPIRE', lock_key, int(math.max(duration, call('PTTL', lock_key))))
+    if text ~= value then call('SET', lock_key, text, 'KEEPTTL') end
+  elseif not call('SET', lock_key, text, 'PX', int(duration), value and 'XX' or 'NX') then
+    return false
   end
-  if record.token > 0 and record.token ~= stored_token then
+  if has_new_token then
     -- A grant changes the last token in any case, which abort.lua relies on. A copy must not raise it
     -- from its own token, or the node could reject the next copy.
     local step = record.round == FINAL_ROUND and record.token == last_token and 0 or 1
     call('SET', last_token_key, int(math.max(record.token, last_token + step)))
-    record.floor = last_token
   end
-  call('HSET', state_key, 'attempt', record.attempt, 'round', int(record.round), 'token', int(record.token),
-    'floor', int(record.floor or last_token), 'lock_delay', record.lock_delay, 'client', record.client)
-  call('PEXPIRE', state_key, int(duration + STATE_MARGIN))
+  return true
 end
-
-local function delete() call('DEL', lock_key, state_key) end
 
 local function held(record) return reply('held', record.token, record.client) end
 
 local function lost()
-  if has_tombstone(attempt .. ':revoked') then return reply('lost', 'revoked') end
-  return reply('lost', value and value ~= attempt and 'superseded' or 'expired')
+  if tombstone == 'revoked' then return reply('lost', 'revoked') end
+  local is_taken = value and not own or has_wrong_type()
+  return reply('lost', is_taken and 'superseded' or 'expired')
 end
 
--- Identifies the key's owner across nodes. A foreign value may be large or confidential.
+-- Identifies the owner of a key that exists, across nodes. A foreign value may be large or confidential.
 local function owner_id()
-  return holder and holder.attempt or wrong_type and 'wrong type' or redis.sha1hex(value)
+  return holder and holder.attempt or value and redis.sha1hex(value) or 'wrong type'
 end
 
 local function busy()

@@ -5,14 +5,16 @@ local record = { attempt = attempt, round = FINAL_ROUND, lock_delay = next_arg()
 -- Until this time, in microseconds, the lease can have no successor. It is 0 if the client cannot tell.
 local current_until = next_number()
 
+local MAX_REPLACED = 8
+
 -- A delayed copy must not revive a lease that had a successor. After that time, only a node that
 -- remembers its tokens and has stored no higher one can rule that out.
 local is_current = now_us <= current_until or (last_token <= record.token and not quarantined())
-local is_available = not value or value == attempt or (holder and holder.token < record.token)
-if not is_current or not is_available or has_tombstone(attempt) then return lost() end
+local is_available = not value or own or (holder and holder.token < record.token)
+if not is_current or not is_available or has_ended then return lost() end
 if holder and not own and holder.token > 0 then
   -- The earlier lease's release may still be in flight, and must not report a loss.
-  put_tombstone(holder.attempt .. ':replaced', math.min(call('PTTL', lock_key), ENDED_TOMBSTONE_TTL))
+  local ids = string.sub(holder.attempt .. (replaced or ''), 1, MAX_REPLACED * #attempt)
+  call('SET', replaced_key, ids, 'PX', ENDED_TOMBSTONE_TTL)
 end
-save(record, duration)
-return held(record)
+return save(record, duration) and held(record) or lost()

@@ -18,21 +18,19 @@ local function accepts_offer()
     and math.abs(offer - now_us) <= MAX_OFFER_ERROR * 1000 and uptime() >= 2 * MAX_OFFER_ERROR
 end
 
-if has_tombstone(attempt) then return reply('cancelled') end
-if has_tombstone(attempt .. ':' .. int(round)) then return lost() end
-if value and value ~= attempt then return busy() end
+if has_ended then return reply('cancelled') end
+if tombstone and round <= tonumber(tombstone) then return lost() end
+if value and not own then return busy() end
 local refusal = quarantined()
 if refusal then return refusal end
 
 local record = own or { attempt = attempt, round = round, token = 0, lock_delay = lock_delay, client = client }
 if not own and accepts_offer() then
   record.token = offer
-  save(record, duration)
-  return held(record)
+  return save(record, duration) and held(record) or busy()
 end
 local confirmed = record.token > 0
 -- This node's clock may be wrong, so the client adds the time of a majority.
 local token = checked_token(confirmed and record.token or last_token + token_count)
 record.round = math.max(record.round, round)
-save(record, vote_duration)
-return reply('vote', token, confirmed and 1 or 0)
+return save(record, vote_duration) and reply('vote', token, confirmed and 1 or 0) or busy()
