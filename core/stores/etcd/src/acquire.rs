@@ -1,15 +1,17 @@
 //! Creates an attempt's key, and decides whether it holds the lock.
 //!
-//! The first transaction creates the key only if the lock has no other keys, so a busy lock is not
-//! written to. Otherwise, if the request can share the lock or is willing to wait, a second
-//! transaction creates the key behind the existing ones.
+//! A request that waits creates its key behind the existing ones, in one transaction. One that does not
+//! wait creates it only if the lock has no other keys, so a busy lock is not written to. If it can share
+//! the lock, a second transaction creates the key.
 
 use std::slice::from_ref;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
+use etcd_client::{
+    Compare, CompareOp, GetOptions, PutOptions, SortOrder, SortTarget, Txn, TxnOp, TxnResponse,
+};
 use futures_util::future::try_join_all;
-use leasehold_engine::raw::session::{holder_count, new_grant};
+use leasehold_engine::raw::session::new_grant;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{
     AcquireRequest, BootTime, CurrentHolder, Grant, LeaseRef, TryAcquire, lease_deadline,
@@ -19,7 +21,8 @@ use leasehold_engine::{Error, LockMode, Result};
 use super::attempts::Attempt;
 use super::connection::send_txn;
 use super::error::if_lease_exists;
-use super::keys::{Contenders, Record, reads, revision};
+use super::keys::{Record, read_responses, reads, revision};
+use super::position::{Position, Scope};
 use super::store::EtcdStore;
 
 /// When a transaction creates its keys.
@@ -27,45 +30,6 @@ use super::store::EtcdStore;
 pub(super) enum Create {
     IfUnused,
     Always,
-}
-
-/// One attempt's view of its lock.
-pub(super) struct Position {
-    pub(super) attempt: Attempt,
-    pub(super) contenders: Contenders,
-    /// The store's revision at the time of the read.
-    pub(super) revision: i64,
-}
-
-impl Position {
-    pub(super) fn index(&self) -> Option<usize> {
-        self.contenders.position(&self.attempt.key)
-    }
-
-    /// Returns whether the attempt holds the lock or, if it has no key yet, would hold it.
-    ///
-    /// # Errors
-    /// If the attempt's key was deleted, or the lock is in use in an incompatible mode.
-    pub(super) fn fits(&self, request: &AcquireRequest) -> Result<bool> {
-        let contenders = &self.contenders.0;
-        let index = self.index();
-        let create_revision = index.map(|index| contenders[index].create_revision);
-        if create_revision != self.attempt.create_revision {
-            return Err(request.cancelled());
-        }
-        if let Some(first) = contenders.first().filter(|first| first.record.is_some())
-            && !first.mode.is_compatible(request.mode)
-        {
-            return Err(request.mode_conflict(first.mode));
-        }
-        let index = index.unwrap_or(contenders.len());
-        Ok(holder_count(self.contenders.modes().take(index).chain([request.mode])) > index)
-    }
-
-    fn current_holder(&self) -> CurrentHolder {
-        let record = self.contenders.0.first().and_then(|holder| holder.record.clone());
-        CurrentHolder { expires_in: None, client_info: record.map(|it| it.client.into_parts().0) }
-    }
 }
 
 impl EtcdStore {
@@ -83,11 +47,11 @@ impl EtcdStore {
                 .collect()
         };
         let all_fit =
-            |positions: &[Position]| fits(positions).iter().all(|it| matches!(it, Ok(true)));
+            |positions: &[Position]| fits(positions).iter().all(|it| matches!(it, Ok(Some(true))));
         let Some(mut positions) = self.create_keys(requests, Create::IfUnused).await? else {
             return Ok(cancelled(requests));
         };
-        if all_fit(&positions) && positions.iter().any(|position| position.index().is_none()) {
+        if all_fit(&positions) && positions.iter().any(|position| position.own_revision.is_none()) {
             let Some(created) = self.create_keys(requests, Create::Always).await? else {
                 return Ok(cancelled(requests));
             };
@@ -100,13 +64,50 @@ impl EtcdStore {
                 .collect());
         }
         self.delete_keys(&requests.iter().map(LeaseRef::of).collect::<Vec<_>>()).await?;
-        let results =
-            fits(&positions).into_iter().zip(&positions).map(|(fits, position)| match fits {
-                Ok(true) => TryAcquire::Busy(None),
-                Ok(false) => TryAcquire::Busy(Some(position.current_holder())),
+        let mut results = Vec::new();
+        for (request, position) in requests.iter().zip(&positions) {
+            results.push(match position.fits(request) {
+                Ok(Some(true)) => TryAcquire::Busy(None),
+                Ok(_) => TryAcquire::Busy(Some(self.current_holder(request, position).await)),
                 Err(error) => TryAcquire::Rejected(error),
             });
-        Ok(results.collect())
+        }
+        Ok(results)
+    }
+
+    /// Describes the oldest contender, if that can be read.
+    async fn current_holder(&self, request: &AcquireRequest, position: &Position) -> CurrentHolder {
+        let mut oldest = position.predecessors.first().cloned();
+        if position.scope == Scope::Page && position.key_count > position.predecessors.len() {
+            let first = GetOptions::new().with_prefix().with_limit(1);
+            let first = first.with_sort(SortTarget::Create, SortOrder::Ascend);
+            let read =
+                Txn::new().and_then([TxnOp::get(self.keys.lock(&request.name), Some(first))]);
+            let keys = self.requests.txn(&read).await.ok().and_then(|it| reads(&it).next());
+            oldest = keys.and_then(|keys| self.keys.contenders(&request.name, &keys).0.pop());
+        }
+        let client_info = oldest.and_then(|it| it.record).map(|it| it.client.into_parts().0);
+        CurrentHolder { expires_in: None, client_info }
+    }
+
+    /// Reads an attempt's position. It reads all keys if the page does not show whether the attempt fits.
+    pub(super) async fn read_position(
+        &self,
+        request: &AcquireRequest,
+        attempt: &Attempt,
+        mut scope: Scope,
+    ) -> Result<Position> {
+        loop {
+            let read = Txn::new().and_then(self.keys.read_position(request, attempt, scope));
+            let response = self.requests.txn(&read).await?;
+            let found = Vec::from_iter(read_responses(&response));
+            let position =
+                self.keys.position(request, attempt.clone(), (scope, revision(&response)), &found);
+            if !matches!(position.fits(request), Ok(None)) {
+                return Ok(position);
+            }
+            scope = Scope::All;
+        }
     }
 
     /// Creates the keys of `requests` in one transaction, unless they exist, and reads their locks.
@@ -137,15 +138,36 @@ impl EtcdStore {
                     return Err(error);
                 }
             };
-            let positions = requests.iter().zip(reads(&response)).map(|(request, keys)| {
-                let contenders = self.keys.contenders(&request.name, &keys);
-                let attempt = self.attempts.get(request.attempt_id)?;
-                let position = Position { attempt, contenders, revision: revision(&response) };
-                // An unconditional transaction leaves no key only if the attempt has a tombstone.
-                (when == Create::IfUnused || position.index().is_some()).then_some(position)
-            });
-            return Ok(positions.collect());
+            return self.positions(requests, when, &response).await;
         }
+    }
+
+    /// Parses the response to [`create_txn`](Self::create_txn).
+    async fn positions(
+        &self,
+        requests: &[AcquireRequest],
+        when: Create,
+        response: &TxnResponse,
+    ) -> Result<Option<Vec<Position>>> {
+        let found = Vec::from_iter(read_responses(response));
+        // Each request has the same number of reads, and a page has more than one.
+        let per_request = (found.len() / requests.len()).max(1);
+        let scope = if per_request == 1 { Scope::All } else { Scope::Page };
+        let mut positions = Vec::new();
+        for (request, found) in requests.iter().zip(found.chunks(per_request)) {
+            let Some(attempt) = self.attempts.get(request.attempt_id) else { return Ok(None) };
+            let mut position =
+                self.keys.position(request, attempt, (scope, revision(response)), found);
+            // An unconditional transaction leaves no key only if the attempt has a tombstone.
+            if when == Create::Always && position.own_revision.is_none() {
+                return Ok(None);
+            }
+            if matches!(position.fits(request), Ok(None)) {
+                position = self.read_position(request, &position.attempt, Scope::All).await?;
+            }
+            positions.push(position);
+        }
+        Ok(Some(positions))
     }
 
     /// Returns the state of an attempt, which is new unless the request is a retry.
@@ -156,7 +178,7 @@ impl EtcdStore {
         }
         let session = self.session_for(&LeaseRef::of(request), auto_renew).await?;
         let key_id = lock(&self.key_ids).take();
-        let key = self.keys.contender(&request.name, key_id);
+        let key = self.keys.contender(&request.name, request.mode, key_id);
         Ok(self.attempts.insert(attempt_id, Attempt::new(key, Some(key_id), session)))
     }
 
@@ -195,9 +217,8 @@ impl EtcdStore {
         {
             return result.map(|_| PutResult::Ended);
         }
-        let mut locks = result.iter().flatten().flat_map(reads);
+        let keys: Vec<_> = result.iter().flatten().flat_map(reads).flatten().collect();
         for request in requests {
-            let keys = locks.next().unwrap_or_default();
             self.attempts.update(request.attempt_id, |attempt| {
                 let own = keys.iter().find(|it| it.key() == attempt.key.as_bytes());
                 attempt.create_revision =
@@ -205,7 +226,6 @@ impl EtcdStore {
                 attempt.puts_in_doubt = attempt.puts_in_doubt.saturating_sub(1);
             });
         }
-        drop(locks);
         Ok(result?.map_or(PutResult::SessionMissing, PutResult::Response))
     }
 
@@ -221,28 +241,33 @@ impl EtcdStore {
         let mut puts = Vec::new();
         let mut read_after = Vec::new();
         let mut read_otherwise = Vec::new();
+        // A batch has room for only one read per lock.
+        let scope = if requests.len() == 1 { Scope::Page } else { Scope::All };
         for (request, attempt) in requests.iter().zip(attempts) {
-            let read_lock = self.keys.read_lock(&request.name, None);
-            read_after.push(match (when, attempt.create_revision) {
+            let read_position = self.keys.read_position(request, attempt, scope);
+            read_after.extend(match (when, attempt.create_revision) {
                 // The new key is the only one. A range would also scan all uncompacted deletions.
-                (Create::IfUnused, None) => TxnOp::get(attempt.key.clone(), None),
-                _ => read_lock.clone(),
+                (Create::IfUnused, None) => vec![TxnOp::get(attempt.key.clone(), None)],
+                _ => read_position.clone(),
             });
-            read_otherwise.push(read_lock);
+            read_otherwise.extend(read_position);
             // A key that was deleted must not be created again.
             if attempt.create_revision.is_some() {
                 continue;
             }
             conditions.push(absent(self.keys.tombstone(request.attempt_id)));
+            let is_unused = absent(self.keys.lock(&request.name)).with_prefix();
             conditions.push(match when {
-                Create::IfUnused => absent(self.keys.lock(&request.name)).with_prefix(),
+                Create::IfUnused => is_unused.clone(),
                 Create::Always => absent(attempt.key.clone()),
             });
             let on_session = || Some(PutOptions::new().with_lease(attempt.origin.id));
             puts.push(TxnOp::put(attempt.key.clone(), Record::of(request).encode(), on_session()));
-            puts.extend(
-                wait_key(request).map(|key| TxnOp::put(key, request.name.as_str(), on_session())),
-            );
+            if let Some(key) = wait_key(request) {
+                // etcd evaluates all conditions before the first put.
+                let put = TxnOp::put(key, request.name.as_str(), on_session());
+                puts.push(TxnOp::txn(Txn::new().when([is_unused]).or_else([put])));
+            }
         }
         Txn::new().when(conditions).and_then([puts, read_after].concat()).or_else(read_otherwise)
     }
@@ -321,7 +346,7 @@ impl EtcdStore {
 }
 
 enum PutResult {
-    Response(etcd_client::TxnResponse),
+    Response(TxnResponse),
     /// An attempt was released meanwhile.
     Ended,
     /// etcd no longer has one of the sessions.

@@ -3,15 +3,19 @@
 //! | key, after the prefix | value |
 //! |---|---|
 //! | `<name>/<client id>-<key id>` | a holder or waiter: a [`Record`] |
+//! | `<name>/~reader-<client id>-<key id>` | the same, for one that has asked for a read lock |
 //! | `leasehold:tombstone/<attempt id>` | empty; rejects a late request of an ended attempt |
 //! | `leasehold:waits/<owner>/<attempt id>` | the name of a lock that the owner waited for |
 //! | `leasehold:kv/<name>` | a key-value entry |
 
-use etcd_client::{GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
+use etcd_client::{GetOptions, GetResponse, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use leasehold_engine::raw::session::holder_count;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, ClientRecord};
 use leasehold_engine::{LockMode, Name, Owner};
 use serde::{Deserialize, Serialize};
+
+/// Starts the last part of a reader's key, so that a read can leave all readers out.
+pub(super) const READER: &str = "~reader-";
 
 /// Maps names to the keys of one client.
 pub(super) struct KeyLayout {
@@ -26,13 +30,15 @@ impl KeyLayout {
         format!("{}{}/", self.prefix, name.as_str())
     }
 
-    pub(super) fn contender(&self, name: &Name, key_id: u64) -> String {
-        format!("{}{:x}-{key_id:x}", self.lock(name), self.client_id)
+    pub(super) fn contender(&self, name: &Name, mode: LockMode, key_id: u64) -> String {
+        let kind = if mode == LockMode::Shared { READER } else { "" };
+        format!("{}{kind}{:x}-{key_id:x}", self.lock(name), self.client_id)
     }
 
     /// Returns the lock's name if leasehold or `etcdctl lock` may have written `key`.
     pub(super) fn name_of(&self, key: &str) -> Option<Name> {
         let (name, id) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
+        let id = id.strip_prefix(READER).unwrap_or(id);
         let client_id = id.split_once('-').map_or(id, |(client_id, _)| client_id);
         u64::from_str_radix(client_id, 16).ok().and_then(|_| Name::from_caller(name).ok())
     }
@@ -166,12 +172,17 @@ impl Contenders {
     }
 }
 
-/// Returns the keys that each read of a transaction found, in order.
-pub(super) fn reads(response: &TxnResponse) -> impl Iterator<Item = Vec<KeyValue>> + use<> {
+/// Returns the responses to the reads of a transaction, in order.
+pub(super) fn read_responses(response: &TxnResponse) -> impl Iterator<Item = GetResponse> + use<> {
     response.op_responses().into_iter().filter_map(|response| match response {
-        TxnOpResponse::Get(mut response) => Some(response.take_kvs()),
+        TxnOpResponse::Get(response) => Some(response),
         _ => None,
     })
+}
+
+/// Returns the keys that each read of a transaction found, in order.
+pub(super) fn reads(response: &TxnResponse) -> impl Iterator<Item = Vec<KeyValue>> + use<> {
+    read_responses(response).map(|mut response| response.take_kvs())
 }
 
 /// Returns the store's revision after a transaction.

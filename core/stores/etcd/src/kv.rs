@@ -167,7 +167,7 @@ impl WatchTask {
     async fn run(self, key: String, version: u64) {
         // etcd delays a watch that starts at a past revision by up to 100 ms. This one starts at the
         // current revision, and a read covers the gap.
-        let watch = Watch::open(&self.pool, key.clone().into_bytes(), WatchOptions::new()).await;
+        let watch = Watch::open(&self.pool, &[key.clone().into_bytes()], WatchOptions::new()).await;
         if let Some(mut watch) = watch
             && read(&self.pool, key).await.is_ok_and(|key| version_of(key.as_ref()) == version)
         {

@@ -13,6 +13,7 @@ mod error;
 mod inspect;
 mod keys;
 mod kv;
+mod position;
 mod release;
 mod renew;
 mod session;

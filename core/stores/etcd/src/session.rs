@@ -20,7 +20,7 @@ use leasehold_engine::raw::runtime::timeout_at;
 use leasehold_engine::raw::session::Task;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, LeaseRef, lease_deadline};
-use leasehold_engine::{LostReason, Result};
+use leasehold_engine::{Error, LostReason, Result};
 
 use super::connection::{Pool, send_txn};
 use super::error::if_lease_exists;
@@ -39,6 +39,8 @@ pub(super) struct Session {
     outlived_leader: AtomicBool,
     /// When the last acknowledged grant or keep-alive was sent, in nanoseconds.
     refreshed_at: AtomicU64,
+    /// Held during a refresh for an acquire. It has the error of the last one that failed, and when that was.
+    refreshing: tokio::sync::Mutex<Option<(Error, BootTime)>>,
     /// Whether new attempts must use another session.
     retired: AtomicBool,
     /// Whether the session has expired, or is left to expire.
@@ -105,6 +107,7 @@ pub(super) async fn grant(pool: Arc<Pool>, seconds: i64, shared: bool) -> Result
         term: granted.header().map_or(0, ResponseHeader::raft_term),
         outlived_leader: AtomicBool::new(false),
         refreshed_at: AtomicU64::new(sent.as_nanos()),
+        refreshing: tokio::sync::Mutex::default(),
         retired: AtomicBool::new(false),
         ended: AtomicBool::new(false),
     }))
@@ -125,8 +128,7 @@ impl EtcdStore {
         }
         loop {
             let session = self.shared_session(seconds).await?;
-            let is_fresh = self.env.now() < session.stale_at(lease);
-            if is_fresh || self.refresh(&self.requests, &session).await? {
+            if self.refresh_unless(&session, || self.env.now() < session.stale_at(lease)).await? {
                 return Ok(session);
             }
         }
@@ -146,6 +148,28 @@ impl EtcdStore {
         let task = self.requests.spawn(grant(Arc::clone(&self.requests), seconds, true));
         sessions.insert(seconds, task.clone());
         task
+    }
+
+    /// Refreshes a session unless it `is_fresh`. Concurrent callers share one keep-alive, or its error.
+    /// Returns false if the session has ended.
+    pub(super) async fn refresh_unless(
+        &self,
+        session: &Session,
+        is_fresh: impl Fn() -> bool,
+    ) -> Result<bool> {
+        if is_fresh() {
+            return Ok(true);
+        }
+        let arrived = self.env.now();
+        let mut failure = session.refreshing.lock().await;
+        match &*failure {
+            _ if is_fresh() => Ok(true),
+            Some((error, failed_at)) if *failed_at >= arrived => Err(error.clone()),
+            _ => {
+                let result = self.availability.observe(self.refresh(&self.requests, session)).await;
+                result.inspect_err(|error| *failure = Some((error.clone(), self.env.now())))
+            }
+        }
     }
 
     /// Sends a keep-alive. Returns false if the session has ended.

@@ -8,20 +8,24 @@ use etcd_client::{
     Compare, CompareOp, PutOptions, Txn, TxnOp, WatchFilterType, WatchOptions, WatchStream,
 };
 use leasehold_engine::raw::runtime::{run_unless, timeout_at};
-use leasehold_engine::raw::session::{blocker, min_initial_ttl, report_backlog};
+use leasehold_engine::raw::session::{min_initial_ttl, report_backlog};
 use leasehold_engine::raw::{AcquireRequest, BootTime, Grant, LeaseRef, Wait};
 use leasehold_engine::{Error, ErrorKind, Result};
 
-use super::acquire::{Create, Position};
+use super::acquire::Create;
+use super::attempts::Attempt;
 use super::connection::Pool;
 use super::keys::{Contender, Record, reads};
+use super::position::{Position, Scope};
 use super::session::Session;
 use super::store::EtcdStore;
 
-/// How often the first waiters read the lock, in case their connection has died without notice.
+/// How often the waiters of a short queue check their keys, in case their connection has died without
+/// notice.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// Each such number of predecessors adds one interval, because a read returns all of them.
-const PREDECESSORS_PER_INTERVAL: usize = 10;
+/// Each such number of contenders adds one interval, up to a limit.
+const CONTENDERS_PER_INTERVAL: usize = 10;
+const MAX_RECHECK_INTERVALS: usize = 5;
 /// The delay after a failed watch, which prevents a busy loop.
 const WATCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -34,14 +38,22 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Starts a watch. Returns `None`, after a delay, if that fails.
-    pub(super) async fn open(pool: &Pool, key: Vec<u8>, options: WatchOptions) -> Option<Self> {
+    /// Starts a watch of each of `keys`. Returns `None`, after a delay, if that fails.
+    pub(super) async fn open(pool: &Pool, keys: &[Vec<u8>], options: WatchOptions) -> Option<Self> {
         let open = async {
             let connection = pool.connection().await.ok()?;
-            let mut stream =
-                connection.client.watch_client().watch(key, Some(options)).await.ok()?;
-            let created = stream.message().await.ok()?.filter(|it| !it.canceled())?;
-            let revision = created.header()?.revision();
+            let mut client = connection.client.watch_client();
+            let mut stream = client.watch(keys[0].clone(), Some(options.clone())).await.ok()?;
+            for key in &keys[1..] {
+                stream.watch(key.clone(), Some(options.clone())).await.ok()?;
+            }
+            let mut revision = 0;
+            let mut created = 0;
+            while created < keys.len() {
+                let response = stream.message().await.ok()?.filter(|it| !it.canceled())?;
+                created += usize::from(response.created());
+                revision = response.header()?.revision().max(revision);
+            }
             Some(Self { stream, abandoned: connection.abandoned.clone(), revision })
         };
         let watch = timeout_at(&pool.env, pool.env.now() + RECHECK_INTERVAL, open).await.flatten();
@@ -71,7 +83,7 @@ impl EtcdStore {
         let mut sent = self.env.now();
         let mut position = self.availability.observe(self.enqueue(request)).await?;
         let session = Arc::clone(&position.attempt.session);
-        if !position.fits(request)? {
+        if position.fits(request)? != Some(true) {
             let _ = wait.queued.set(());
             let keep_alive = self.keep_alive(request, &session);
             let report = report_backlog(&self.env, wait, |it| self.write_backlog(request, it));
@@ -81,10 +93,8 @@ impl EtcdStore {
         }
         // The attempt may also have waited in an earlier call, which ended with an outage.
         let until = sent + min_initial_ttl(request.ttl, session.shared) + request.lock_delay;
-        if wait.queued.initialized()
-            && session.expires_at() < until
-            && !self.availability.observe(self.refresh(&self.requests, &session)).await?
-        {
+        let refresh = self.refresh_unless(&session, || session.expires_at() >= until);
+        if wait.queued.initialized() && !refresh.await? {
             return Err(request.cancelled());
         }
         self.grant(request, sent)
@@ -95,12 +105,10 @@ impl EtcdStore {
         let lease = LeaseRef::of(request);
         loop {
             self.env.sleep_until(session.stale_at(&lease)).await;
-            if self.env.now() >= session.stale_at(&lease) {
-                match self.availability.observe(self.refresh(&self.requests, session)).await {
-                    Ok(true) => {}
-                    Ok(false) => return request.cancelled(),
-                    Err(error) => return error,
-                }
+            match self.refresh_unless(session, || self.env.now() < session.stale_at(&lease)).await {
+                Ok(true) => {}
+                Ok(false) => return request.cancelled(),
+                Err(error) => return error,
             }
         }
     }
@@ -123,18 +131,24 @@ impl EtcdStore {
 
     /// Creates the attempt's key. If the request is rejected, it leaves none.
     async fn enqueue(&self, request: &AcquireRequest) -> Result<Position> {
+        let known = self.attempts.get(request.attempt_id);
+        let is_new = known.is_none_or(|attempt| attempt.create_revision.is_none());
         let result = async {
-            let position = self.create_key(request, Create::IfUnused).await?;
-            let fits = position.fits(request)?;
-            if position.index().is_some() {
-                return Ok(position);
-            }
+            let positions = self.create_keys(from_ref(request), Create::Always).await?;
+            let mut position =
+                positions.and_then(|mut it| it.pop()).ok_or_else(|| request.cancelled())?;
             let limit = request.wait.map_or(0, |wait| wait.max_queue);
-            if !fits && position.contenders.split().1.len() >= limit as usize {
-                return Err(Error::queue_full(&request.name, limit));
+            // Besides its own key, the lock has at least one holder.
+            let may_be_full = is_new && position.key_count >= limit as usize + 2;
+            if position.fits(request)? == Some(false) && may_be_full {
+                position = self.read_position(request, &position.attempt, Scope::All).await?;
+                if position.fits(request)? == Some(false)
+                    && position.waiters_ahead() >= limit as usize
+                {
+                    return Err(Error::queue_full(&request.name, limit));
+                }
             }
-            let position = self.create_key(request, Create::Always).await?;
-            position.fits(request).map(|_| position)
+            Ok(position)
         };
         let result = result.await;
         if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::StoreUnavailable) {
@@ -143,77 +157,100 @@ impl EtcdStore {
         result
     }
 
-    async fn create_key(&self, request: &AcquireRequest, when: Create) -> Result<Position> {
-        let positions = self.create_keys(from_ref(request), when).await?;
-        positions.into_iter().flatten().next().ok_or_else(|| request.cancelled())
-    }
-
     /// Returns once a read shows that the attempt holds the lock, with the time of that read.
     async fn wait_until_held(
         &self,
         request: &AcquireRequest,
         position: &mut Position,
     ) -> Result<BootTime> {
-        let mut watch: Option<(Option<Vec<u8>>, Watch)> = None;
+        let mut watch: Option<(Vec<Vec<u8>>, Watch)> = None;
         loop {
-            let index = position.index().unwrap_or_default();
-            let predecessors: Vec<_> = position.contenders.modes().take(index).collect();
-            let target = blocker(&predecessors, request.mode)
-                .map(|it| position.contenders.0[it].key.clone());
-            if watch.as_ref().is_none_or(|(watched, _)| *watched != target) {
-                watch = self.watch_lock(request, target.clone()).await.map(|watch| (target, watch));
+            let blockers = position.blockers(request.mode);
+            let keys: Vec<_> = blockers.iter().map(|it| it.key.clone()).collect();
+            if watch.as_ref().is_none_or(|(watched, _)| *watched != keys) {
+                watch = self.watch_lock(request, &keys).await.map(|watch| (keys, watch));
             }
-            // A watch that started after the last read may have missed a change.
-            if let Some((target, events)) =
-                watch.as_mut().filter(|it| it.1.revision <= position.revision)
+            if let Some((_, events)) = &mut watch
+                && !self.await_change(request, position, events).await?
             {
-                let intervals = u32::try_from(1 + index / PREDECESSORS_PER_INTERVAL).unwrap_or(1);
-                let recheck_at = self.env.now() + self.env.jitter(RECHECK_INTERVAL * intervals);
-                let change = await_change(request, position, events, target.is_some());
-                if timeout_at(&self.env, recheck_at, change).await == Some(None) {
-                    watch = None;
-                    self.env.sleep_until(self.env.now() + WATCH_RETRY_DELAY).await;
-                }
+                watch = None;
+                self.env.sleep_until(self.env.now() + WATCH_RETRY_DELAY).await;
             }
             let sent = self.env.now();
-            let read = self.read_lock(&request.name, position.attempt.create_revision);
-            (position.contenders, position.revision) = self.availability.observe(read).await?;
-            if position.fits(request)? {
+            let read = self.read_position(request, &position.attempt, Scope::Page);
+            *position = self.availability.observe(read).await?;
+            if position.fits(request)? == Some(true) {
                 return Ok(sent);
             }
         }
     }
 
-    /// Watches one predecessor, or all releases of the lock.
+    /// Watches `keys`, or all releases of the lock if there are none.
     ///
     /// The watch starts at the current revision, because etcd delays one that starts earlier by up to
     /// 100 ms.
-    async fn watch_lock(
+    async fn watch_lock(&self, request: &AcquireRequest, keys: &[Vec<u8>]) -> Option<Watch> {
+        if !keys.is_empty() {
+            return Watch::open(&self.requests, keys, WatchOptions::new()).await;
+        }
+        let releases = WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoPut]);
+        Watch::open(&self.requests, &[self.keys.lock(&request.name).into_bytes()], releases).await
+    }
+
+    /// Waits until the lock is worth reading again. Returns false if the watch has ended.
+    async fn await_change(
         &self,
         request: &AcquireRequest,
-        predecessor: Option<Vec<u8>>,
-    ) -> Option<Watch> {
-        let options = match predecessor {
-            Some(_) => WatchOptions::new(),
-            None => WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoPut]),
-        };
-        let key = predecessor.unwrap_or_else(|| self.keys.lock(&request.name).into_bytes());
-        Watch::open(&self.requests, key, options).await
+        position: &mut Position,
+        watch: &mut Watch,
+    ) -> Result<bool> {
+        let unchanged = if_unchanged(position, request);
+        let intervals =
+            (1 + position.key_count / CONTENDERS_PER_INTERVAL).min(MAX_RECHECK_INTERVALS);
+        // A watch that started after the last read may have missed a change.
+        let mut may_have_missed = watch.revision > position.revision;
+        loop {
+            if may_have_missed {
+                let Some(check) = &unchanged else { return Ok(true) };
+                if !self.availability.observe(self.requests.txn(check)).await?.succeeded() {
+                    return Ok(true);
+                }
+            }
+            let recheck_at = self.env.now() + self.env.jitter(RECHECK_INTERVAL * intervals as u32);
+            let change = next_change(request, position, watch, unchanged.is_some());
+            if let Some(change) = timeout_at(&self.env, recheck_at, change).await {
+                return Ok(change.is_some());
+            }
+            may_have_missed = true;
+        }
     }
 }
 
-/// Waits until the lock is worth reading again. Returns `None` if the watch has ended.
-async fn await_change(
+/// Returns the transaction that succeeds if a waiter's key exists and its blockers have not changed. Unlike
+/// a read of the lock, it does not make etcd scan the queue.
+fn if_unchanged(position: &Position, request: &AcquireRequest) -> Option<Txn> {
+    let Attempt { key, create_revision, .. } = &position.attempt;
+    let exists = Compare::create_revision(key.clone(), CompareOp::Equal, (*create_revision)?);
+    let blockers = position.blockers(request.mode);
+    let is_same =
+        |it: &Contender| Compare::mod_revision(it.key.clone(), CompareOp::Equal, it.mod_revision);
+    let conditions: Vec<_> = blockers.iter().map(is_same).chain([exists]).collect();
+    (!blockers.is_empty()).then(|| Txn::new().when(conditions))
+}
+
+/// Waits for an event that may let the attempt in. Returns `None` if the watch has ended.
+async fn next_change(
     request: &AcquireRequest,
     position: &mut Position,
     watch: &mut Watch,
-    watches_predecessor: bool,
+    watches_blockers: bool,
 ) -> Option<()> {
     loop {
         let keys = watch.next().await?;
-        // Every waiter for permits sees every release, so each counts them instead of reading.
-        position.contenders.0.retain(|contender| !keys.contains(&contender.key));
-        if watches_predecessor || !matches!(position.fits(request), Ok(false)) {
+        // Several waiters for permits see each release, so each counts them instead of reading.
+        position.predecessors.retain(|contender| !keys.contains(&contender.key));
+        let is_deleted = keys.iter().any(|key| key == position.attempt.key.as_bytes());
+        if watches_blockers || is_deleted || !matches!(position.fits(request), Ok(Some(false))) {
             return Some(());
         }
     }

@@ -1,6 +1,7 @@
 //! What is specific to etcd. The shared suites cover the lock protocol.
 
 mod connecting;
+mod costs;
 mod doctor;
 mod faults;
 mod interop;
@@ -23,7 +24,8 @@ const LONG: Duration = Duration::from_secs(300);
 type Group = (EtcdSetup, &'static [suite::Case<fn(&EtcdCluster)>]);
 
 pub(crate) fn tests() -> Vec<Test> {
-    let groups = [faults::CASES, connecting::CASES, interop::CASES, sessions::CASES].concat();
+    let groups =
+        [faults::CASES, connecting::CASES, costs::CASES, interop::CASES, sessions::CASES].concat();
     let tests = groups.into_iter().flat_map(|(setup, cases)| {
         suite::tests(Tier::Rest, "etcd", cases, move |case| on_own_etcd(setup, case))
     });

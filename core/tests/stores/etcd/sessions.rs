@@ -29,7 +29,6 @@ pub(super) const CASES: &[Group] = &[(
         a_multi_lock_may_exceed_one_transaction,
         a_deadlock_has_one_victim,
         unsupported_options_are_rejected,
-        hand_off_traffic_is_independent_of_queue_length,
     ],
 )];
 
@@ -191,38 +190,6 @@ fn unsupported_options_are_rejected(cluster: &EtcdCluster) {
 
 /// If a release woke all waiters, or the next one read the whole queue, etcd would send ten times
 /// as much for the longer queue.
-fn hand_off_traffic_is_independent_of_queue_length(cluster: &EtcdCluster) {
-    let [short, long] = [10, 100].map(|waiters| hand_off_bytes(cluster, waiters));
-    assert!(long < 2 * short, "{long} bytes with 100 waiters, and {short} with 10");
-}
-
-/// Returns the fewest bytes that etcd sends for one hand-off. Others overlap with periodic requests.
-fn hand_off_bytes(cluster: &EtcdCluster, waiters: u64) -> u64 {
-    let proxy = Proxy::start(cluster.address(0));
-    let client = connect(&format!("etcd://{}", proxy.address()));
-    let name = format!("queue of {waiters}");
-    let mut lease = acquire(&client, &name, LONG);
-    let (sender, granted) = std::sync::mpsc::channel();
-    for _ in 0..waiters {
-        // With a small `max_queue`, every caller has a key.
-        let waiter = client.lock(&name).ttl(LONG).max_queue(1000).acquire();
-        let sender = sender.clone();
-        let task = async move { _ = sender.send(waiter.await) };
-        leasehold::internal::spawn(Box::pin(task)).expect("the runtime starts");
-    }
-    await_waiters(&connect(&cluster.url()), &name, waiters);
-    let mut fewest = u64::MAX;
-    for _ in 0..waiters.min(8) {
-        let before = proxy.stats().to_client.delivered;
-        block_on(lease.release());
-        lease = granted.recv_timeout(TIMEOUT).expect("a hand-off").expect("granted");
-        // Lets the events for the other waiters arrive.
-        block_on(client.ping()).expect("a response");
-        fewest = fewest.min(proxy.stats().to_client.delivered - before);
-    }
-    fewest
-}
-
 /// etcd visits every deleted key of a lock until it compacts them.
 fn a_name_reuses_its_key(cluster: &EtcdCluster) {
     let (client, mut used) = (connect(&cluster.url()), BTreeSet::new());
