@@ -12,8 +12,8 @@ fn print_writes_the_dialects_sql_without_connecting() {
         let output = fixture.run(["migrate", "--print", &url]);
         assert_eq!((output.code(), &*output.stderr), (Some(0), ""), "{output:?}");
         let create = |table| format!("IF NOT EXISTS {schema}{table} (");
-        for expected in [&create("app_locks"), &create("app_waiters"), &create("app_kv"), name_type]
-        {
+        let tables = ["app_locks", "app_holders", "app_waiters", "app_kv"].map(create);
+        for expected in tables.iter().map(String::as_str).chain([name_type]) {
             assert!(output.stdout_text().contains(expected), "{}", output.stdout_text());
         }
         let output = fixture.run(["migrate", "--store", &url]);

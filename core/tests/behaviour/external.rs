@@ -66,7 +66,10 @@ fn check_postgres() -> leasehold_testkit::suite::Outcome {
         assert_other_locks_are_kept(&server.url());
         let query = "SELECT tablename::text FROM pg_tables WHERE schemaname = 'public' ORDER BY 1";
         let tables = server.connect().run(query);
-        assert_eq!(tables, ["leasehold_kv", "leasehold_locks", "leasehold_waiters"]);
+        assert_eq!(
+            tables,
+            ["leasehold_holders", "leasehold_kv", "leasehold_locks", "leasehold_waiters"]
+        );
     };
     leasehold_testkit::suite::completion(
         "postgresql",

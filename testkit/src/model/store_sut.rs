@@ -1,10 +1,11 @@
 //! Runs histories against a complete store, through its public interface.
 
+use std::collections::HashMap;
 use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use leasehold::raw::{AcquireRequest, InspectQuery, Timestamp};
+use leasehold::raw::{AcquireRequest, AttemptId, InspectQuery, Timestamp};
 use leasehold::{ForceReleaseOptions, LockMode};
 
 use super::Op;
@@ -20,12 +21,22 @@ pub struct StoreSut<'r> {
     harness: &'r dyn StoreHarness,
     at: Timestamp,
     steps: usize,
+    clients: &'static [ClientId],
+    /// The mode that each attempt has last requested, which a client would state in its release.
+    modes: HashMap<AttemptId, LockMode>,
 }
 
 impl<'r> StoreSut<'r> {
     /// Wraps an unused harness whose clock reads `at`.
     pub fn new(harness: &'r dyn StoreHarness, at: Timestamp) -> Self {
-        Self { harness, at, steps: 0 }
+        let clients = &[ClientId::First, ClientId::Second];
+        Self { harness, at, steps: 0, clients, modes: HashMap::new() }
+    }
+
+    /// Sends all requests from one client, which then knows each attempt's past.
+    #[must_use]
+    pub fn with_one_client(self) -> Self {
+        Self { clients: &[ClientId::First], ..self }
     }
 
     fn drive<T>(&self, request: impl Future<Output = T>) -> T {
@@ -41,14 +52,11 @@ impl<'r> StoreSut<'r> {
 impl SystemUnderTest for StoreSut<'_> {
     fn apply(&mut self, op: &Op, expected: Option<u64>) -> Outcome {
         self.steps += 1;
-        let store = self.harness.store(if self.steps.is_multiple_of(2) {
-            ClientId::First
-        } else {
-            ClientId::Second
-        });
+        let store = self.harness.store(self.clients[self.steps % self.clients.len()]);
         match op {
             Op::Acquire(requests, batch_mode) => {
                 let requests: Vec<AcquireRequest> = requests.iter().map(acquire_request).collect();
+                self.modes.extend(requests.iter().map(|it| (it.attempt_id, it.mode)));
                 match self.drive(store.acquire(&requests, *batch_mode)) {
                     Ok(responses) => Outcome::Acquire(responses),
                     Err(error) => error_outcome(&error),
@@ -64,7 +72,8 @@ impl SystemUnderTest for StoreSut<'_> {
                 }
             }
             Op::Release { name, attempt, tombstone_ttl } => {
-                let lease = lease_ref(*name, *attempt, LockMode::Exclusive, Duration::ZERO);
+                let mut lease = lease_ref(*name, *attempt, LockMode::Exclusive, Duration::ZERO);
+                lease.mode = self.modes.get(&lease.attempt_id).copied().unwrap_or_default();
                 match self.drive(store.release(&[lease], *tombstone_ttl)) {
                     Ok(responses) => Outcome::Release(responses[0]),
                     Err(error) => error_outcome(&error),

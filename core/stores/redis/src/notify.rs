@@ -34,6 +34,7 @@ impl Notifications {
                     attempt_id: AttemptId::from_hex(fields.next()?)?,
                     fencing_token: fields.next()?.parse().ok()?,
                     provisional: kind == "provisional",
+                    not_before: None,
                 });
             }
             _ => return None,

@@ -1,109 +1,97 @@
-//! Acquires locks, and keeps waiters in their queues.
+//! Acquires locks, and adds waiters to their queues.
 //!
 //! A transaction keeps its lock's row locked for a round trip, and a release would have to wait for
-//! each. The common requests therefore have shortcuts: taking an unused lock, joining a queue, finding
-//! a lock busy, and the heartbeat. Each gives up unless it does just what the state machine would.
+//! each. So a request first tries the shortcuts that may decide it.
 
-use std::collections::{HashMap, HashSet};
-use std::slice::from_ref;
+use std::collections::HashMap;
 use std::time::Duration;
 
-use leasehold_engine::raw::queue::rules::{Transaction, WaiterRecord};
-use leasehold_engine::raw::queue::{AcquireResponse, Heartbeat, HeartbeatResponse, rules};
-use leasehold_engine::raw::{AcquireRequest, AttemptId, BatchMode};
-use leasehold_engine::{LockMode, Name, Result};
+use leasehold_engine::raw::queue::rules::WaiterRecord;
+use leasehold_engine::raw::queue::{AcquireResponse, rules};
+use leasehold_engine::raw::{AcquireRequest, AttemptId, BatchMode, LeaseRef};
+use leasehold_engine::{LockMode, Result};
 
-use super::database::{Database, Plan, Queues};
-use super::driver::Row;
-use super::lock_row::{LockRow, LockRows};
-use super::merge::NewLease;
-use super::pool::Urgency;
-use super::statements::TIME_ZERO;
-use super::statements::{Table, number, parse_name, unexpected_row};
+use super::columns::{TIME_ZERO, attempt, number};
+use super::database::{Database, HEAD_LEN, Plan, Queues};
+use super::driver::{Row, SqlError};
+use super::lock_row::LockRows;
+use super::request::{Patience, Request, Urgency};
+use super::status::{Found, Status};
 
-/// What an enqueue or a heartbeat has found.
-#[derive(Default)]
-struct Found {
-    attempts: HashSet<AttemptId>,
-    locks: HashMap<Name, Status>,
+/// The most readers or permit holders that enter or leave by one shortcut. Each reads all holders of its
+/// lock, which a transaction does only once.
+pub(super) const MAX_SHARED_BATCH: usize = 32;
+
+/// Independent requests for one lock, and their responses so far.
+struct Batch<'a> {
+    requests: &'a [AcquireRequest],
+    responses: Vec<Option<AcquireResponse>>,
 }
 
-/// The state of a lock, as far as its waiters need to know it.
-#[derive(Clone, Copy, Default)]
-struct Status {
-    /// `None` if its holders have expired.
-    expires_in: Option<Duration>,
-    /// The first live waiter.
-    head: Option<AttemptId>,
-    /// Whether the head may be granted, but only a transaction can tell.
-    is_stalled: bool,
-}
+impl<'a> Batch<'a> {
+    fn undecided(&self) -> Vec<&'a AcquireRequest> {
+        let undecided = self.requests.iter().zip(&self.responses).filter(|(_, it)| it.is_none());
+        undecided.map(|(request, _)| request).collect()
+    }
 
-impl Found {
-    fn parse(rows: Vec<Row>) -> Option<Self> {
-        let attempt = |column: &Option<String>| AttemptId::from_hex(column.as_ref()?);
-        let mut found = Self::default();
-        for row in rows {
-            match &row[..] {
-                [id] => _ = found.attempts.insert(attempt(id)?),
-                [name, left, holder_token, first, first_live] => {
-                    let expires_in = number(left).filter(|it| *it > 0).map(Duration::from_micros);
-                    let is_stalled =
-                        expires_in.is_none() || (holder_token.is_none() && first != first_live);
-                    let status = Status { expires_in, head: attempt(first_live), is_stalled };
-                    found.locks.insert(parse_name(name.as_ref()?)?, status);
-                }
-                _ => return None,
-            }
+    /// Calls `decide` for each undecided request, in order.
+    fn decide(&mut self, mut decide: impl FnMut(&AcquireRequest) -> Option<AcquireResponse>) {
+        for (request, response) in self.requests.iter().zip(&mut self.responses) {
+            *response = response.take().or_else(|| decide(request));
         }
-        Some(found)
+    }
+
+    /// Each token grants one request, even if its attempt occurs twice.
+    fn grant(&mut self, mut tokens: HashMap<AttemptId, u64>) {
+        self.decide(|request| {
+            let fencing_token = tokens.remove(&request.attempt_id)?;
+            let granted_ttl = request.ttl + request.lock_delay;
+            Some(AcquireResponse::Granted { fencing_token, granted_ttl })
+        });
     }
 }
 
 impl Database {
-    /// Runs independent requests for one lock, whose attempts are not known to be in its queue.
-    pub(super) async fn acquire_new(
-        &self,
+    /// Runs independent requests for one lock. They are urgent if their attempts are waiters, which may
+    /// have been granted.
+    pub(super) async fn acquire_on_one_lock(
+        self,
         requests: Vec<AcquireRequest>,
+        urgency: Urgency,
     ) -> Result<Vec<AcquireResponse>> {
-        let mut responses = Vec::with_capacity(requests.len());
-        let first = &requests[0];
-        let channel = self.notifier.channel();
-        let may_be_unused = (first.mode, first.token_count()) == (LockMode::Exclusive, 1)
-            && !self.notifier.has_waiters(&first.name);
-        if may_be_unused {
-            responses.extend(self.acquire_unused(first).await?);
-        }
-        let rest = &requests[responses.len()..];
-        self.notifier.on_requests(rest, channel);
-        let mut found = if rest.iter().any(|request| request.wait.is_some()) {
-            self.enqueue(rest, channel).await?
-        } else if !rest.is_empty() && rest.iter().all(|it| it.mode == LockMode::Exclusive) {
-            self.find_busy(rest).await?
+        let address = self.notifier.address();
+        self.notifier.on_requests(&requests, address);
+        let mut batch = Batch { requests: &requests, responses: vec![None; requests.len()] };
+        if urgency == Urgency::High {
+            self.confirm(&mut batch).await?;
         } else {
-            vec![None; rest.len()]
-        };
-        let undecided = rest.iter().zip(&found).filter(|(_, it)| it.is_none());
-        let undecided: Vec<_> = undecided.map(|(request, _)| request.clone()).collect();
-        let decided = self.run(undecided, BatchMode::Independent, Urgency::Normal, channel).await?;
-        for (slot, response) in found.iter_mut().filter(|it| it.is_none()).zip(decided) {
-            *slot = Some(response);
+            if self.notifier.is_contended(&requests[0].name) {
+                self.enqueue(&mut batch, address).await?;
+            }
+            self.grant_at_once(&mut batch).await?;
+            self.enqueue(&mut batch, address).await?;
+            self.find_busy(&mut batch).await?;
         }
-        responses.extend(found.into_iter().flatten());
+        let rest = batch.undecided().into_iter().cloned().collect();
+        let decided = self.run(rest, BatchMode::Independent, urgency, Patience::Full, address);
+        let mut decided = decided.await?.into_iter();
+        batch.decide(|_| decided.next());
+        let responses: Vec<_> = batch.responses.into_iter().flatten().collect();
         self.notifier.on_responses(&requests, &responses);
         Ok(responses)
     }
 
-    /// Runs requests in a transaction. Only those of waiters are urgent: they may hold the lock.
+    /// Runs requests for any locks in a transaction.
     pub(super) async fn acquire(
         &self,
         requests: Vec<AcquireRequest>,
         mode: BatchMode,
-        urgency: Urgency,
-    ) -> Result<Vec<AcquireResponse>> {
-        let channel = self.notifier.channel();
-        self.notifier.on_requests(&requests, channel);
-        let responses = self.run(requests.clone(), mode, urgency, channel).await?;
+        patience: Patience,
+    ) -> Result<Vec<AcquireResponse>, SqlError> {
+        let address = self.notifier.address();
+        self.notifier.on_requests(&requests, address);
+        let responses =
+            self.run(requests.clone(), mode, Urgency::Normal, patience, address).await?;
         self.notifier.on_responses(&requests, &responses);
         Ok(responses)
     }
@@ -113,116 +101,123 @@ impl Database {
         requests: Vec<AcquireRequest>,
         mode: BatchMode,
         urgency: Urgency,
-        channel: u64,
-    ) -> Result<Vec<AcquireResponse>> {
+        patience: Patience,
+        address: u64,
+    ) -> Result<Vec<AcquireResponse>, SqlError> {
         let may_join = urgency == Urgency::Normal && requests.iter().any(|it| it.wait.is_some());
         let plan = Plan {
             queues: if may_join { Queues::HeadAndLength } else { Queues::Head },
             urgency,
+            patience,
             must_be_durable: |responses: &Vec<_>| {
                 responses.iter().any(|it| matches!(it, AcquireResponse::Granted { .. }))
             },
             ..Plan::of(requests.iter().map(|it| (&it.name, Some(it.attempt_id))))
         };
         let acquire = move |locks: &mut LockRows, at, handoffs: &mut _| {
-            rules::acquire_many(locks, &requests, mode, channel, at, handoffs)
+            rules::acquire_many(locks, &requests, mode, address, at, handoffs)
         };
         Ok(self.transact(&self.requests, plan, acquire).await?.value)
     }
 
-    /// Tries to acquire an unused lock in one round trip.
-    async fn acquire_unused(&self, request: &AcquireRequest) -> Result<Option<AcquireResponse>> {
-        let mut row = LockRow::unused(&request.name);
-        let table = &mut row.records.rows(&request.name);
-        let response = rules::acquire(table, request, 0, TIME_ZERO, &mut Vec::new())?;
-        let (AcquireResponse::Granted { granted_ttl, .. }, Some(columns)) =
-            (response, row.changes(TIME_ZERO.now, true)?)
-        else {
-            return Ok(None);
-        };
-        let grant =
-            NewLease { name: request.name.clone(), attempt_id: request.attempt_id, row: columns };
-        let token = self.grant_if_unused(grant).await?;
-        Ok(token.map(|fencing_token| AcquireResponse::Granted { fencing_token, granted_ttl }))
-    }
-
-    /// Adds the requests that certainly have to wait to their lock's queue, in one round trip.
-    async fn enqueue(
-        &self,
-        requests: &[AcquireRequest],
-        channel: u64,
-    ) -> Result<Vec<Option<AcquireResponse>>> {
-        let name = &requests[0].name;
-        let waiters = requests.iter().filter_map(|request| {
-            let wait = request.wait.as_ref()?;
-            Some((WaiterRecord::of(request, wait, channel, TIME_ZERO.now), wait.max_queue))
-        });
-        let statements = self.connector.sql.enqueue(name, &Vec::from_iter(waiters));
-        let rows = self.requests.update(Urgency::Normal, name, statements).await?.value;
-        let found = Found::parse(rows).ok_or_else(unexpected_row)?;
-        let Status { expires_in, head, .. } = found.locks.get(name).copied().unwrap_or_default();
-        let response = |request: &AcquireRequest| {
-            let wait = request.wait.filter(|_| found.attempts.contains(&request.attempt_id))?;
-            let is_head = head == Some(request.attempt_id);
-            let retry_after = rules::retry_delay(
-                is_head,
-                expires_in.or(Some(Duration::ZERO)),
-                wait.heartbeat_interval,
-            );
-            Some(AcquireResponse::Queued { is_head, retry_after })
-        };
-        Ok(requests.iter().map(response).collect())
-    }
-
-    /// Answers exclusive requests that do not wait from a read, if the lock has a live exclusive holder.
-    async fn find_busy(&self, requests: &[AcquireRequest]) -> Result<Vec<Option<AcquireResponse>>> {
-        let name = &requests[0].name;
-        let (mut locks, at) =
-            self.read(self.connector.sql.read_rows(Table::Locks, from_ref(name))).await?;
-        let holds = |row: &LockRow| {
-            row.records.live_records(name, at.now).0.iter().any(|it| it.mode == LockMode::Exclusive)
-        };
-        if !locks.0.get(name).is_some_and(holds) {
-            return Ok(vec![None; requests.len()]);
+    /// Confirms the leases that were handed off to requests of one mode.
+    async fn confirm(&self, batch: &mut Batch<'_>) -> Result<()> {
+        let mode = batch.requests[0].mode;
+        if batch.requests.iter().all(|request| request.mode == mode) {
+            let leases: Vec<_> = batch.requests.iter().map(LeaseRef::of).collect();
+            batch.grant(self.extend(&self.requests, &Vec::from_iter(&leases), Some(mode)).await?);
         }
+        Ok(())
+    }
+
+    /// Grants the first request, or all readers and permit holders that fit, if nobody waits.
+    async fn grant_at_once(&self, batch: &mut Batch<'_>) -> Result<()> {
+        let mut requests = batch.undecided();
+        let Some(&first) = requests.first() else { return Ok(()) };
+        let tokens = if first.mode == LockMode::Exclusive {
+            let token = self.grant_if_unused(first).await?;
+            HashMap::from_iter(token.map(|token| (first.attempt_id, token)))
+        } else if requests.len() <= MAX_SHARED_BATCH {
+            // Equal requests cannot overtake each other.
+            requests.truncate(requests.iter().take_while(|it| it.mode == first.mode).count());
+            let script = self.connector.sql.grant_shared(&first.name, &requests);
+            let request = Request::new(script).on_lock(&first.name);
+            parse_grants(&self.requests.query(request).await?.value)
+        } else {
+            return Ok(());
+        };
+        if !tokens.is_empty() {
+            self.notifier.on_empty_queue(&first.name);
+        }
+        batch.grant(tokens);
+        Ok(())
+    }
+
+    /// Adds the requests that certainly have to wait to their lock's queue.
+    async fn enqueue(&self, batch: &mut Batch<'_>, address: u64) -> Result<()> {
+        let name = &batch.requests[0].name;
+        let waiters = batch.undecided().into_iter().filter_map(|request| {
+            let wait = request.wait.as_ref()?;
+            Some((WaiterRecord::of(request, wait, address, TIME_ZERO.now), wait.max_queue))
+        });
+        let waiters = Vec::from_iter(waiters);
+        if waiters.is_empty() {
+            return Ok(());
+        }
+        let request = Request::new(self.connector.sql.enqueue(name, &waiters)).on_lock(name);
+        let mut found = Found::parse(&self.requests.query(request).await?.value)?;
+        let Status { expires_in, head, .. } = found.status(name);
+        batch.decide(|request| {
+            let wait = request.wait?;
+            let seq = found.waiters.remove(&request.attempt_id)?;
+            if wait.priority <= 0 && request.mode != LockMode::Shared {
+                self.notifier.on_appended(request.attempt_id, seq);
+            }
+            let is_head = head == Some(request.attempt_id);
+            let expires_in = expires_in.or(Some(Duration::ZERO));
+            let retry_after = rules::retry_delay(is_head, expires_in, wait.heartbeat_interval);
+            Some(AcquireResponse::Queued { is_head, retry_after })
+        });
+        Ok(())
+    }
+
+    /// Answers requests that do not wait from a read, if the state machine finds the lock busy.
+    async fn find_busy(&self, batch: &mut Batch<'_>) -> Result<()> {
+        let requests: Vec<_> = batch.undecided().into_iter().cloned().collect();
+        if requests.is_empty() || requests.iter().any(|request| request.wait.is_some()) {
+            return Ok(());
+        }
+        let sql = &self.connector.sql;
+        let name = &requests[0].name;
+        let attempts: Vec<_> = requests.iter().map(|request| request.attempt_id).collect();
+        let query = sql.read_rows(&[name], &[sql.read_head(name, HEAD_LEN, &attempts)]);
+        let (mut locks, at) = self.read(query).await?;
+        if !locks.0.contains_key(name) {
+            return Ok(());
+        }
+        let mut handoffs = Vec::new();
         let responses = rules::acquire_many(
             &mut locks,
-            requests,
+            &requests,
             BatchMode::Independent,
             0,
             at,
-            &mut Vec::new(),
+            &mut handoffs,
         )?;
-        let if_busy = |it| matches!(it, AcquireResponse::Busy { .. }).then_some(it);
-        Ok(responses.into_iter().map(if_busy).collect())
-    }
-
-    /// Refreshes waiters without locking their locks' rows. If a queue must advance, its head is told
-    /// to repeat its request.
-    pub(super) async fn heartbeat(
-        &self,
-        heartbeats: &[Heartbeat],
-    ) -> Result<Vec<Result<HeartbeatResponse>>> {
-        if heartbeats.iter().all(|it| it.waiters.is_empty()) {
-            return Ok(Vec::new());
+        let are_busy = responses.iter().all(|it| matches!(it, AcquireResponse::Busy { .. }));
+        if are_busy && handoffs.is_empty() && !locks.0[name].needs_more_waiters(HEAD_LEN) {
+            let mut responses = responses.into_iter();
+            batch.decide(|_| responses.next());
         }
-        let channel = self.notifier.channel();
-        let statements = self.connector.sql.heartbeat(heartbeats, channel);
-        let rows = self.requests.query_as(Urgency::High, statements).await?.value;
-        let found = Found::parse(rows).ok_or_else(unexpected_row)?;
-        self.notifier.on_heartbeats(heartbeats, channel);
-        let response = |heartbeat: &Heartbeat| {
-            let Status { expires_in, head, is_stalled } =
-                found.locks.get(&heartbeat.name).copied().unwrap_or_default();
-            let must_repeat =
-                |id: &_| !found.attempts.contains(id) || (is_stalled && head == Some(*id));
-            let is_head = heartbeat.attempts().any(|id| head == Some(id));
-            HeartbeatResponse {
-                repeat: heartbeat.attempts().filter(must_repeat).collect(),
-                is_head,
-                retry_after: rules::retry_delay(is_head, expires_in, heartbeat.interval()),
-            }
-        };
-        Ok(heartbeats.iter().map(response).map(Ok).collect())
+        Ok(())
     }
+}
+
+/// Parses the rows that are an attempt and its fencing token.
+pub(super) fn parse_grants(rows: &[Row]) -> HashMap<AttemptId, u64> {
+    let parse = |row: &Row| match &row[..] {
+        [id, token] => attempt(id).zip(number(token)),
+        _ => None,
+    };
+    rows.iter().filter_map(parse).collect()
 }

@@ -3,8 +3,9 @@
 //! A primary that is cut off from its synchronous replicas still accepts connections and claims to
 //! be writable, but its commits hang and keep their rows locked. A slow request therefore starts a
 //! search. The client moves only if another host accepts writes and the current one fails to commit,
-//! because the other host may itself be the deposed primary. For the same reason, a host that has
-//! reached its connection limit is never passed over: it may be the primary, and serving other clients.
+//! because the other host may itself be the deposed primary. For the same reason, a host that is full is
+//! never passed over: it may be the primary, and serving other clients. A server then rejects the login.
+//! A pooler accepts it, and queues the first statement.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -19,6 +20,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::driver::{Connection, Driver, Failure, OnNotification, SqlError};
+use super::script::RowWait;
 use super::statements::Statements;
 use super::{SqlUrl, Vendor};
 
@@ -28,7 +30,7 @@ const MIN_HOST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the other hosts are probed after a request has stalled.
 const SEARCH_DURATION: Duration = REQUEST_TIMEOUT;
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The time in which a primary must accept a connection and commit, once another host is writable.
+/// The time in which a primary must accept a connection, and then commit, once another host is writable.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a connection is used for.
@@ -130,23 +132,19 @@ impl Connector {
             // Connects that hang would fill the pool, and could cost a lease after the outage.
             timeout = timeout.min(share);
         }
-        let mut error =
-            Error::new(ErrorKind::StoreUnavailable, format!("timed out connecting to {url}"));
+        let mut error = timed_out(&url);
         for host in (0..url.hosts.len()).map(|offset| (first + offset) % url.hosts.len()) {
-            let connect = self.connect_to(Arc::clone(&url), host, on_notification.clone());
+            let deadline = self.env.now() + timeout;
+            let connect = self.connect_to(&url, host, deadline, on_notification.clone());
             // A long `connect_timeout` must not keep a request from a primary that has been found.
-            let connect = run_unless(self.replaced_by_other(first, host), connect);
-            match timeout_at(&self.env, self.env.now() + timeout, connect)
-                .await
-                .and_then(Result::ok)
-            {
-                Some(Ok(connection)) => {
+            match run_unless(self.replaced_by_other(first, host), connect).await {
+                Ok(Ok(connection)) => {
                     self.replace_primary(first, host);
                     return Ok(HostConnection { connection, host });
                 }
-                Some(Err(failed)) if suggests_failover(&failed) => error = failed.error,
-                Some(Err(failed)) => return Err(failed.error),
-                None => {}
+                Ok(Err(failed)) if suggests_failover(&failed) => error = failed.error,
+                Ok(Err(failed)) => return Err(failed.error),
+                Err(()) => {}
             }
         }
         Err(error)
@@ -156,10 +154,8 @@ impl Connector {
     pub(super) async fn count_writable_hosts(&self) -> Result<usize> {
         let url = self.url_with_credentials(Role::Requests).await?;
         let deadline = self.env.now() + MIN_HOST_TIMEOUT;
-        let connect =
-            |host| timeout_at(&self.env, deadline, self.connect_to(Arc::clone(&url), host, None));
-        let results = join_all((0..url.hosts.len()).map(connect)).await;
-        Ok(results.into_iter().flatten().flatten().count())
+        let connect = |host| self.connect_to(&url, host, deadline, None);
+        Ok(join_all((0..url.hosts.len()).map(connect)).await.into_iter().flatten().count())
     }
 
     /// Checks in the background whether the primary has been deposed, and then replaces it.
@@ -181,24 +177,31 @@ impl Connector {
         let url = self.url_with_credentials(role).await.ok()?;
         let search = self.find_successor(&url, suspect);
         let successor = timeout_at(env, env.now() + SEARCH_DURATION, search).await?.ok()?;
-        let commit = timeout_at(env, env.now() + COMMIT_TIMEOUT, self.test_commit(url, suspect));
-        if commit.await.is_none_or(|result| result.is_err_and(|it| suggests_failover(&it))) {
+        if self.test_commit(&url, suspect).await.is_err_and(|failed| suggests_failover(&failed)) {
             self.replace_primary(suspect, successor);
         }
         Some(())
     }
 
-    async fn test_commit(&self, url: Arc<SqlUrl>, host: usize) -> Result<(), SqlError> {
-        let mut connection = self.connect_to(url, host, None).await?;
-        let commit = self.sql.test_commit(self.env.attempt_id());
-        connection.run(&commit).await.map(drop)
+    /// The commit is sent by itself, so that a wait in a pooler's queue is not taken for one that hangs.
+    async fn test_commit(&self, url: &Arc<SqlUrl>, host: usize) -> Result<(), SqlError> {
+        let env = &self.env;
+        let deadline = env.now() + COMMIT_TIMEOUT;
+        let mut connection = self.connect_to(url, host, deadline, None).await?;
+        let write = self.sql.test_write(env.attempt_id());
+        let written = timeout_at(env, deadline, connection.run_script(&write, RowWait::Long));
+        written.await.ok_or_else(|| queued(url))??;
+        let commit = self.sql.commit(Vec::new());
+        let committed = connection.run_script(&commit, RowWait::Long);
+        let committed = timeout_at(env, env.now() + COMMIT_TIMEOUT, committed);
+        committed.await.ok_or_else(|| timed_out(url))?.map(drop)
     }
 
     /// Probes all hosts except `suspect` concurrently, until one accepts writes.
     async fn find_successor(&self, url: &Arc<SqlUrl>, suspect: usize) -> Result<usize> {
         let probe = |host| async move {
             while let Err(SqlError { error, .. }) =
-                self.connect_to(Arc::clone(url), host, None).await
+                self.connect_to(url, host, BootTime::NEVER, None).await
             {
                 if error.kind() != ErrorKind::StoreUnavailable {
                     return Err(error);
@@ -238,15 +241,19 @@ impl Connector {
 
     async fn connect_to(
         &self,
-        url: Arc<SqlUrl>,
+        url: &Arc<SqlUrl>,
         host: usize,
+        deadline: BootTime,
         on_notification: Option<OnNotification>,
     ) -> Result<Box<dyn Connection>, SqlError> {
-        let connection = self.driver.connect(url, host, on_notification).await;
-        record_if_reply(&self.env, &connection.as_ref().map_err(|failed| failed.error.clone()));
+        let env = &self.env;
+        let login = self.driver.connect(Arc::clone(url), host, on_notification);
+        let connection = timeout_at(env, deadline, login).await.ok_or_else(|| timed_out(url))?;
+        record_if_reply(env, &connection.as_ref().map_err(|failed| failed.error.clone()));
         let mut connection = connection?;
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
-        if !connection.run(self.sql.if_read_only()).await?.is_empty() {
+        let read_only = timeout_at(env, deadline, connection.run(self.sql.if_read_only())).await;
+        if !read_only.ok_or_else(|| queued(url))??.is_empty() {
             let message = format!("{} is read-only: connect to the primary", self.sql.url);
             return Err(Error::new(ErrorKind::StoreUnavailable, message).into());
         }
@@ -254,7 +261,18 @@ impl Connector {
     }
 }
 
+fn timed_out(url: &SqlUrl) -> Error {
+    Error::new(ErrorKind::StoreUnavailable, format!("timed out connecting to {url}"))
+}
+
+/// Returns the error for a host that has accepted the login, but does not run a statement.
+fn queued(url: &SqlUrl) -> SqlError {
+    let message = format!("{url} accepted the login but did not respond: is its pool full?");
+    SqlError { failure: Failure::Full, error: Error::new(ErrorKind::StoreUnavailable, message) }
+}
+
 /// Returns whether a host that fails in this way may have stopped being the primary.
 fn suggests_failover(failed: &SqlError) -> bool {
-    failed.error.kind() == ErrorKind::StoreUnavailable && failed.failure != Failure::Full
+    failed.error.kind() == ErrorKind::StoreUnavailable
+        && ![Failure::Full, Failure::Blocked].contains(&failed.failure)
 }

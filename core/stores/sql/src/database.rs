@@ -3,20 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use leasehold_engine::raw::queue::HandOffNotice;
 use leasehold_engine::raw::queue::rules::HandOff;
 use leasehold_engine::raw::{AttemptId, Timestamp};
 use leasehold_engine::{Error, ErrorKind, LockInfo, Name, Result};
 
+use super::channel::is_listening;
+use super::columns::TIME_ZERO;
 use super::connector::Connector;
 use super::driver::{Failure, SqlError};
 use super::lock_row::LockRows;
 use super::merge::Merged;
 use super::notify::{Notifier, grant_message};
-use super::pool::{Pool, Response, Urgency};
-use super::statements::{TIME_ZERO, Table};
+use super::pool::Pool;
+use super::request::{Patience, Request, Response, RowKey, Urgency};
+use super::script::Statement;
 
 /// How many waiters a transaction loads from the head of a queue at first.
-const HEAD_LEN: usize = 8;
+pub(super) const HEAD_LEN: usize = 8;
 /// If it uses them all up, it is repeated with this many times more.
 const HEAD_GROWTH: usize = 64;
 
@@ -35,6 +39,7 @@ pub(super) struct Plan<T> {
     pub(super) locks: BTreeMap<Name, Vec<AttemptId>>,
     pub(super) queues: Queues,
     pub(super) urgency: Urgency,
+    pub(super) patience: Patience,
     /// Whether a result is committed even if nothing has changed. It may rest on an earlier commit
     /// that is visible although the synchronous standby never received it.
     pub(super) must_be_durable: fn(&T) -> bool,
@@ -59,7 +64,13 @@ impl<T> Plan<T> {
         for (name, attempt) in attempts {
             locks.entry(name.clone()).or_default().extend(attempt);
         }
-        Self { locks, queues: Queues::Head, urgency: Urgency::High, must_be_durable: |_| true }
+        Self {
+            locks,
+            queues: Queues::Head,
+            urgency: Urgency::High,
+            patience: Patience::Full,
+            must_be_durable: |_| true,
+        }
     }
 }
 
@@ -80,7 +91,7 @@ impl Database {
         + Send
         + Sync
         + 'static,
-    ) -> Result<Response<T>> {
+    ) -> Result<Response<T>, SqlError> {
         if plan.locks.is_empty() {
             let value = operation(&mut LockRows::default(), TIME_ZERO, &mut Vec::new())?;
             return Ok(Response { value, resent: false });
@@ -95,13 +106,13 @@ impl Database {
             plan.locks.keys().map(|name| (name.clone(), limit)).collect();
         let operation = Arc::new(operation);
         loop {
+            let sent = self.connector.env.now();
             let Response { value, resent } =
                 self.try_once(pool, &plan, limits.clone(), Arc::clone(&operation)).await?;
             match value {
                 Outcome::Done(value, handoffs) => {
-                    for handoff in handoffs {
-                        self.notifier
-                            .dispatch(&grant_message(handoff.attempt_id, handoff.fencing_token));
+                    for notice in handoffs.iter().map(HandOffNotice::of) {
+                        self.notifier.on_grant(HandOffNotice { not_before: Some(sent), ..notice });
                     }
                     return Ok(Response { value, resent });
                 }
@@ -121,23 +132,23 @@ impl Database {
         operation: Arc<
             impl Fn(&mut LockRows, Timestamp, &mut Vec<HandOff>) -> Result<T> + Send + Sync + 'static,
         >,
-    ) -> Result<Response<Outcome<T>>> {
+    ) -> Result<Response<Outcome<T>>, SqlError> {
         let connector = Arc::clone(&self.connector);
-        let own_channel = self.notifier.own_channel;
+        let own = self.notifier.own_channel;
         let sql = &connector.sql;
-        let &Plan { queues, urgency, must_be_durable, .. } = plan;
+        let &Plan { queues, urgency, patience, must_be_durable, .. } = plan;
         let mut reads = Vec::new();
         for (name, limit) in limits.iter().filter(|(_, limit)| **limit > 0) {
             reads.push(sql.read_head(name, *limit, &plan.locks[name]));
             reads.extend((queues == Queues::HeadAndLength).then(|| sql.count_waiters(name)));
         }
-        let names = Vec::from_iter(limits.keys().cloned());
-        let first = sql.lock_rows(Table::Locks, &names, &reads);
+        let script = sql.lock_rows(&Vec::from_iter(limits.keys()), &reads);
         // The second try of a renewal must not wait for the first, whose connection may be dead.
-        let locked_rows = if queues == Queues::None { &[] } else { &names[..] };
+        let rows = limits.keys().filter(|_| queues != Queues::None).cloned().map(RowKey::Lock);
+        let request = Request { urgency, patience, rows: rows.collect(), ..Request::new(script) };
         let decide = move |rows| {
             let sql = &connector.sql;
-            let (mut locks, at) = LockRows::parse(rows)?;
+            let (mut locks, at) = LockRows::parse(rows, own)?;
             if locks.0.len() != limits.len() {
                 return Err(row_was_deleted());
             }
@@ -147,36 +158,36 @@ impl Database {
             let incomplete = rows.filter(|(name, row)| row.needs_more_waiters(limits[*name]));
             let incomplete: Vec<_> = incomplete.map(|(name, _)| name.clone()).collect();
             if !incomplete.is_empty() {
-                return Ok((Outcome::Incomplete(incomplete), Some(sql.end(&[]))));
+                return Ok((Outcome::Incomplete(incomplete), Some(sql.end(Vec::new()))));
             }
             let mut writes = Vec::new();
             for (name, row) in &mut locks.0 {
-                writes.extend(row.writes(sql, at.now, limits[name] > 0)?);
+                writes.extend(row.writes(sql, at.now, limits[name])?);
             }
-            let remote = handoffs.iter().filter(|it| ![0, own_channel].contains(&it.channel));
-            writes.extend(
-                remote.map(|it| {
-                    sql.notify(it.channel, &grant_message(it.attempt_id, it.fencing_token))
-                }),
-            );
-            let end = if must_be_durable(&value) { sql.commit(&writes) } else { sql.end(&writes) };
+            for handoff in
+                handoffs.iter().filter(|it| is_listening(it.channel) && it.channel != own.0)
+            {
+                let message = grant_message(handoff.attempt_id, handoff.fencing_token);
+                writes.push(Statement::Text(sql.notify(handoff.channel, &message)));
+            }
+            let end = if must_be_durable(&value) { sql.commit(writes) } else { sql.end(writes) };
             Ok((Outcome::Done(value, handoffs), Some(end)))
         };
-        pool.transact(urgency, locked_rows, first, decide).await
+        pool.transact(request, decide).await
     }
 
-    /// Runs statements that read locks and their waiters, without locking them.
+    /// Runs statements that read locks, their holders and their waiters, without locking them.
     pub(super) async fn read(&self, sql: String) -> Result<(LockRows, Timestamp)> {
-        LockRows::parse(self.requests.read(Urgency::Normal, sql).await?)
+        let rows = self.requests.read(Urgency::Normal, sql).await?;
+        LockRows::parse(rows, self.notifier.own_channel)
     }
 
     /// Returns snapshots of those of the locks `names` that have a row.
     pub(super) async fn snapshots(&self, names: &BTreeSet<Name>) -> Result<Vec<LockInfo>> {
         let sql = &self.connector.sql;
         let reads = names.iter().flat_map(|name| [sql.read_listed(name), sql.count_waiters(name)]);
-        let condition = sql.name_in(&Vec::from_iter(names.iter().cloned()));
-        let (locks, at) =
-            self.read(sql.read_consistently(&condition, &Vec::from_iter(reads))).await?;
+        let query = sql.read_rows(&Vec::from_iter(names), &Vec::from_iter(reads));
+        let (locks, at) = self.read(query).await?;
         Ok(locks.0.values().map(|row| row.snapshot(at.now)).collect())
     }
 }

@@ -11,12 +11,13 @@ use leasehold_engine::raw::runtime::timeout_at;
 use leasehold_engine::{Error, ErrorKind, Finding, Result, Severity};
 use tokio::sync::{Notify, oneshot};
 
-use super::Vendor;
+use super::columns::{number, unexpected_row};
 use super::connector::{Connector, Role};
 use super::driver::{Connection, Failure, Row, SqlError, schema_advice};
 use super::shedlock::diagnose::check_time_columns;
 use super::shedlock::table::{lookup_sql, only_candidate};
-use super::statements::{Statements, number, unexpected_row};
+use super::statements::Statements;
+use super::{Vendor, holder_row, waiter_row};
 
 const POSTGRES_NOT_DURABLE: &str = "SELECT name, setting FROM pg_settings \
     WHERE name IN ('fsync', 'synchronous_commit') AND setting = 'off' ORDER BY name";
@@ -114,7 +115,7 @@ impl Checks<'_> {
     async fn tables(&mut self) -> Result<Vec<String>> {
         let url = &self.connector.sql.url;
         if url.shedlock_table.is_none() {
-            return Ok(vec![url.table("locks"), url.table("waiters"), url.table("kv")]);
+            return Ok(self.connector.sql.tables().map(str::to_owned).into());
         }
         let found = match lookup_sql(url) {
             Some(lookup) => only_candidate(url, self.query(&lookup).await?)?,
@@ -126,22 +127,26 @@ impl Checks<'_> {
     /// Checks that `table` exists, and that the user may read and write it.
     async fn access(&mut self, table: &str) -> Result<Option<Finding>> {
         let shedlock = self.connector.sql.url.shedlock_table.is_some();
-        let (columns, set) = match shedlock {
-            true => (
-                "lock_until, locked_at, locked_by) SELECT NULL, now(), now(), ''",
-                "locked_by = ''",
-            ),
-            false if *table == self.connector.sql.waiters => (
-                "attempt, precedence, seq, alive_until, handoff_ttl, backlog, channel, state) \
-                 SELECT NULL, '', 0, 0, 0, 0, 0, 0, ''",
-                "seq = 0",
-            ),
-            false => ("last_token, expires_at) SELECT NULL, 0, 0", "last_token = 0"),
+        // MySQL rejects an insert that omits a column without a default, even if it has no rows.
+        let sql = &self.connector.sql;
+        let columns = match table {
+            _ if shedlock => vec!["lock_until", "locked_at", "locked_by"],
+            _ if table == sql.holders => {
+                [&holder_row::COLUMNS[..], &["permits", "capacity"]].concat()
+            }
+            _ if table == sql.waiters => waiter_row::COLUMNS.into(),
+            _ => vec!["last_token", "expires_at"],
         };
+        let nulls = vec!["NULL"; columns.len() + 1].join(", ");
+        let set = format!("{} = NULL", columns[0]);
+        let columns = columns.join(", ");
         let mut denied = Vec::new();
         for (privilege, statement) in [
             ("SELECT", format!("SELECT name FROM {table}")),
-            ("INSERT", format!("INSERT INTO {table} (name, {columns} FROM (SELECT 1) t")),
+            (
+                "INSERT",
+                format!("INSERT INTO {table} (name, {columns}) SELECT {nulls} FROM (SELECT 1) t"),
+            ),
             ("UPDATE", format!("UPDATE {table} SET {set}")),
             ("DELETE", format!("DELETE FROM {table}")),
         ] {
@@ -191,7 +196,7 @@ impl Checks<'_> {
     /// Checks that `table` has transactions and survives a crash.
     async fn storage(&mut self, table: &str) -> Result<Option<Finding>> {
         let (sql, finding) = if self.postgres {
-            let name = self.connector.sql.text(Some(table));
+            let name = self.connector.sql.literals().of(table.to_owned());
             let sql = format!(
                 "SELECT 1 FROM pg_class WHERE oid = to_regclass({name}) AND relpersistence = 'u'"
             );

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 
+use super::script::{RowWait, Script};
 use super::{SqlUrl, Vendor};
 
 const MAX_QUOTED_CHARS: usize = 300;
@@ -32,6 +33,15 @@ pub(super) trait Driver: Send + Sync {
 pub(super) trait Connection: Send {
     /// Runs one or more statements in one round trip, and returns the rows of all of them.
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>>;
+
+    /// Like [`run`](Self::run), for statements that the server may have planned before.
+    fn run_script<'a>(
+        &'a mut self,
+        script: &'a Script,
+        wait: RowWait,
+    ) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
+        Box::pin(async move { self.run(&script.to_text(wait)).await })
+    }
 }
 
 /// The kinds of failure that the store distinguishes.
@@ -39,10 +49,11 @@ pub(super) trait Connection: Send {
 pub(super) enum Failure {
     /// The connection was lost or closed by the server. The statements may have been executed.
     Disconnected,
-    /// The database rolled the transaction back because of another one. A retry is safe.
+    /// The database rolled the transaction back because of another one, or of a pooler. A retry is safe.
     Conflict,
-    /// The server is overloaded or starting, a row stayed locked for too long, or a commit was not
-    /// confirmed by the replicas.
+    /// A row or a table stayed locked for too long. The statement had no effect.
+    Blocked,
+    /// The server is overloaded or starting, or a commit was not confirmed by the replicas.
     Busy,
     /// The server, or a proxy before it, has reached a limit on connections.
     Full,
@@ -65,9 +76,11 @@ impl SqlError {
     pub(super) fn from_server(url: &SqlUrl, failure: Failure, message: &str) -> Self {
         use ErrorKind::{StoreFailed, StoreUnavailable};
         let (kind, advice) = match failure {
-            Failure::Disconnected | Failure::Conflict | Failure::Busy | Failure::Full => {
-                (StoreUnavailable, "")
-            }
+            Failure::Disconnected
+            | Failure::Conflict
+            | Failure::Blocked
+            | Failure::Busy
+            | Failure::Full => (StoreUnavailable, ""),
             Failure::ReadOnly => (StoreUnavailable, ": connect to the primary"),
             Failure::Authentication => (StoreFailed, ": check the user and password"),
             Failure::Permission => (StoreFailed, PERMISSION_ADVICE),
@@ -97,6 +110,12 @@ impl SqlError {
 impl From<Error> for SqlError {
     fn from(error: Error) -> Self {
         Self { failure: Failure::Other, error }
+    }
+}
+
+impl From<SqlError> for Error {
+    fn from(failed: SqlError) -> Self {
+        failed.error
     }
 }
 

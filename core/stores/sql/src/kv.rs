@@ -1,7 +1,6 @@
 //! The key-value entries. Like a lock, each is one row that is changed while it is locked.
 
 use std::num::NonZeroUsize;
-use std::slice::from_ref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,10 +11,16 @@ use leasehold_engine::{BoxFuture, Name, Result};
 use lru::LruCache;
 use serde::{Deserialize, Serialize};
 
+use super::channel::is_listening;
+use super::columns::{
+    corrupt_row, from_micros, number, parse_name, take_clock, to_micros, unexpected_row,
+};
 use super::database::row_was_deleted;
+use super::driver::Row;
 use super::notify::kv_message;
-use super::pool::Urgency;
-use super::statements::{Statements, StoredRow, Table, from_micros, to_micros};
+use super::request::{Request, RowKey, Urgency};
+use super::script::Statement;
+use super::statements::Statements;
 use super::store::SqlStore;
 
 /// How many rows one query of a listing reads.
@@ -44,6 +49,26 @@ struct State {
     watchers: Vec<(u64, u64)>,
 }
 
+/// The columns of an entry's row.
+struct StoredRow {
+    name: Name,
+    last_token: u64,
+    state: Option<String>,
+}
+
+impl StoredRow {
+    /// Parses rows of entries, and then the clock.
+    fn parse_all(mut rows: Vec<Row>) -> Result<(Vec<Self>, Timestamp)> {
+        let at = take_clock(&mut rows)?;
+        let parse = |row: Row| {
+            let [name, last_token, state] = row.try_into().ok()?;
+            Some(Self { name: parse_name(&name?)?, last_token: number(&last_token)?, state })
+        };
+        let rows: Option<_> = rows.into_iter().map(parse).collect();
+        Ok((rows.ok_or_else(unexpected_row)?, at))
+    }
+}
+
 /// An entry's row at the time `at`.
 struct KvRow {
     state: State,
@@ -57,7 +82,7 @@ impl KvRow {
             return Ok(Self { state: State::default(), last_token: 0, at });
         };
         let state = serde_json::from_str(stored.state.as_deref().unwrap_or("{}"));
-        let mut state: State = state.map_err(|_| stored.corrupt())?;
+        let mut state: State = state.map_err(|_| corrupt_row(&stored.name))?;
         state.watchers.retain(|(_, until)| *until > at.wall_us);
         if state.until.is_some_and(|until| until <= at.wall_us) {
             state = State { watchers: state.watchers, ..State::default() };
@@ -87,7 +112,7 @@ impl KvRow {
         name: &Name,
         value: &[u8],
         ttl: Option<Duration>,
-    ) -> Result<Vec<String>> {
+    ) -> Result<Vec<Statement>> {
         self.last_token = next_token(self.last_token, self.at.wall_us)?;
         let watchers = std::mem::take(&mut self.state).watchers;
         if ttl != Some(Duration::ZERO) {
@@ -96,10 +121,10 @@ impl KvRow {
             self.state = State { value: value.to_vec(), version, until, watchers: Vec::new() };
         }
         let notify = watchers.iter().map(|(channel, _)| sql.notify(*channel, &kv_message(name)));
-        Ok(notify.chain([self.write(sql, name)]).collect())
+        Ok([self.write(sql, name)].into_iter().chain(notify.map(Statement::Text)).collect())
     }
 
-    fn write(&self, sql: &Statements, name: &Name) -> String {
+    fn write(&self, sql: &Statements, name: &Name) -> Statement {
         let never = i64::MAX.cast_unsigned();
         let entry_end = if self.state.version > 0 {
             self.state.until.unwrap_or(never)
@@ -108,11 +133,11 @@ impl KvRow {
         };
         let expires_at =
             self.state.watchers.iter().map(|(_, until)| *until).fold(entry_end, u64::max);
-        sql.write_kv(
+        sql.write_entry(
             name,
             self.last_token,
             expires_at,
-            &serde_json::to_string(&self.state).unwrap_or_default(),
+            serde_json::to_string(&self.state).unwrap_or_default(),
         )
     }
 }
@@ -123,8 +148,7 @@ impl SqlStore {
     }
 
     async fn read_entry(&self, name: &Name) -> Result<KvRow> {
-        let (rows, at) =
-            self.read(self.db.connector.sql.read_rows(Table::Kv, from_ref(name))).await?;
+        let (rows, at) = self.read(self.db.connector.sql.read_entry(name)).await?;
         KvRow::load(rows.first(), at)
     }
 
@@ -132,17 +156,21 @@ impl SqlStore {
     async fn update_entry<T: Send + 'static>(
         &self,
         name: &Name,
-        decide: impl Fn(&Statements, &Name, KvRow) -> Result<(T, Vec<String>)> + Send + Sync + 'static,
+        decide: impl Fn(&Statements, &Name, KvRow) -> Result<(T, Vec<Statement>)>
+        + Send
+        + Sync
+        + 'static,
     ) -> Result<T> {
         self.sweep_occasionally();
-        let first = self.db.connector.sql.lock_rows(Table::Kv, from_ref(name), &[]);
+        let script = self.db.connector.sql.lock_entry(name);
+        let request = Request { rows: vec![RowKey::Entry(name.clone())], ..Request::new(script) };
         let connector = Arc::clone(&self.db.connector);
-        let response = self.db.requests.transact(Urgency::Normal, &[], first, move |rows| {
+        let response = self.db.requests.transact(request, move |rows| {
             let sql = &connector.sql;
             let (rows, at) = StoredRow::parse_all(rows)?;
             let stored = rows.first().ok_or_else(row_was_deleted)?;
             let (value, writes) = decide(sql, &stored.name, KvRow::load(Some(stored), at)?)?;
-            Ok((value, Some(sql.end(&writes))))
+            Ok((value, Some(sql.end(writes))))
         });
         Ok(response.await?.value)
     }
@@ -180,8 +208,7 @@ impl KvStore for SqlStore {
             let mut entries = Vec::new();
             let mut after = None;
             loop {
-                let query =
-                    self.db.connector.sql.list_rows(Table::Kv, prefix, after.as_ref(), LIST_PAGE);
+                let query = self.db.connector.sql.list_entries(prefix, after.as_ref(), LIST_PAGE);
                 let (rows, at) = self.read(query).await?;
                 for row in &rows {
                     let entry = KvRow::load(Some(row), at)?.entry();
@@ -227,8 +254,8 @@ impl KvStore for SqlStore {
         duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
         Box::pin(async move {
-            let channel = self.db.notifier.channel();
-            if channel == 0 {
+            let channel = self.db.notifier.address();
+            if !is_listening(channel) {
                 let row = self.read_entry(name).await?;
                 if row.state.version == version {
                     self.db.notifier.poll_entry(name, row.last_token, duration);

@@ -1,16 +1,18 @@
 //! The store for PostgreSQL, MySQL and MariaDB. `docs/sql.md` describes its behaviour.
 //!
-//! Each lock is one row, which contains its leases and tombstones, and each waiter is a row of its
-//! own. An operation takes two round trips: the first locks the row and reads it with the head of its
-//! queue, and the second writes what the [state machine](leasehold_engine::raw::queue::rules) decided and commits. An
-//! uncontended acquire or release takes one, and so does joining a queue. All times come from the
-//! database's clock.
+//! Each lock is one row, which contains its exclusive lease and its tombstones. Each reader, permit holder
+//! and waiter is a row of its own. All times come from the database's clock.
 //!
-//! No lease depends on a connection, and statements are never prepared, so a connection pooler in
-//! transaction mode works.
+//! The common requests have a shortcut, which takes one round trip. Any other takes two: the first locks the
+//! row and reads it with the head of its queue, and the second writes what the
+//! [state machine](leasehold_engine::raw::queue::rules) decided and commits.
+//!
+//! No lease depends on a connection, so a connection pooler in transaction mode works.
 
 mod acquire;
 mod budget;
+mod channel;
+mod columns;
 mod connector;
 mod database;
 mod diagnose;
@@ -18,6 +20,8 @@ mod driver;
 #[cfg(feature = "fuzz")]
 #[doc(hidden)]
 pub mod fuzz;
+mod heartbeat;
+mod holder_row;
 mod kv;
 mod lock_row;
 mod merge;
@@ -29,12 +33,14 @@ mod passfile;
 mod pool;
 #[cfg(feature = "postgres")]
 mod postgres;
-mod queue_statements;
-mod reconnect;
-mod row_mutexes;
+mod release;
+mod renew;
+mod request;
 mod schema;
+mod script;
 mod shedlock;
 mod statements;
+mod status;
 mod store;
 mod url;
 mod waiter_row;

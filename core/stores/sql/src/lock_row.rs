@@ -1,7 +1,4 @@
 //! Converts between a lock's rows and the in-memory table on which the state machine runs.
-//!
-//! The state does not contain absolute times or the exclusive lease's fencing token. The state of an
-//! uncontended acquire is therefore known before the database has chosen either.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -9,23 +6,24 @@ use leasehold_engine::raw::memory::{Locks, MemoryLockTable};
 use leasehold_engine::raw::queue::rules::{
     CapacityRecord, LeaseRecord, LockTable, TombstoneReason, Transaction, WaiterRecord,
 };
-use leasehold_engine::raw::{AttemptId, BootTime, ClientRecord, Timestamp};
+use leasehold_engine::raw::{AttemptId, BootTime, Timestamp};
 use leasehold_engine::{Error, LockInfo, LockMode, Name, Result};
 use serde::{Deserialize, Serialize};
 
-use super::driver::Row;
-use super::notify::messages_for_pollers;
-use super::statements::{
-    LockColumns, Statements, StoredRow, from_micros, number, parse_name, to_micros, unexpected_row,
+use super::channel::Channel;
+use super::columns::{
+    corrupt_row, from_micros, number, parse_name, take_clock, to_micros, unexpected_row,
 };
-use super::waiter_row;
+use super::driver::Row;
+use super::script::{Statement, Value};
+use super::statements::Statements;
+use super::{holder_row, waiter_row};
 
-/// The JSON in the `state` column. Times are microseconds after the row's `time_base`.
+/// The JSON in the `state` column: the records that few locks have.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct State {
-    leases: Vec<Lease>,
-    tombstones: Vec<(Id, TombstoneReason, i64)>,
+    tombstones: Vec<(Id, TombstoneReason, u64)>,
     capacity: Option<Capacity>,
 }
 
@@ -33,32 +31,33 @@ struct State {
 struct Id(#[serde(with = "hex")] [u8; 16]);
 
 #[derive(Serialize, Deserialize)]
-struct Lease {
-    attempt: Id,
-    mode: String,
-    /// `None` for an exclusive lease, whose token is the row's `holder_token`.
-    token: Option<u64>,
-    until: i64,
-    deadline: i64,
-    provisional: bool,
-    client: ClientRecord,
-}
-
-#[derive(Serialize, Deserialize)]
 struct Capacity {
     permits: u32,
     previous: Vec<u32>,
     version: u64,
-    until: i64,
+    until: u64,
 }
 
-/// One lock, loaded from its row and those of some of its waiters.
+/// The columns of a lock's own row.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct LockColumns {
+    pub(super) last_token: u64,
+    pub(super) state: Option<String>,
+    pub(super) holder_rows: u64,
+    pub(super) waiter_rows: u64,
+    pub(super) last_seq: u64,
+    pub(super) exclusive: Option<LeaseRecord>,
+}
+
+/// One lock, loaded from its row and those of its holders and of some of its waiters.
 pub(super) struct LockRow {
-    pub(super) stored: StoredRow,
+    name: Name,
+    pub(super) stored: LockColumns,
     pub(super) records: Locks,
-    time_base: u64,
+    /// The readers or permit holders as they were read.
+    loaded_holders: Vec<LeaseRecord>,
     /// The waiters as they were read, in queue order.
-    loaded: Vec<WaiterRecord>,
+    loaded_waiters: Vec<WaiterRecord>,
     /// The number of live waiters with their backlogs, if it was read.
     waiter_count: u64,
 }
@@ -68,38 +67,26 @@ pub(super) struct LockRow {
 pub(super) struct LockRows(pub(super) BTreeMap<Name, LockRow>);
 
 impl LockRows {
-    /// Parses rows of locks, then any rows of their waiters and of counts, and last the clock.
-    pub(super) fn parse(rows: Vec<Row>) -> Result<(Self, Timestamp)> {
-        let (waiters, rows): (Vec<_>, Vec<_>) =
-            rows.into_iter().partition(|row| row.len() == waiter_row::WIDTH);
-        let (counts, rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row.len() == 3);
-        let (rows, at) = StoredRow::parse_all(rows)?;
-        let rows = rows.into_iter().map(|row| Ok((row.name.clone(), LockRow::load(row, at)?)));
-        let mut locks: BTreeMap<_, _> = rows.collect::<Result<_>>()?;
-        for row in waiters {
-            let (name, waiter) = waiter_row::parse(row).ok_or_else(unexpected_row)?;
-            locks
-                .get_mut(&name)
-                .map(|lock| lock.records.rows(&name).set_waiter(&waiter))
-                .transpose()?;
+    /// Parses rows of locks, then any rows of their holders, their waiters and their counts, and last the
+    /// clock. Only the waiters of `own` can be granted directly.
+    pub(super) fn parse(mut rows: Vec<Row>, own: Channel) -> Result<(Self, Timestamp)> {
+        let at = take_clock(&mut rows)?;
+        let mut locks = BTreeMap::new();
+        for row in &rows {
+            let [Some(kind), Some(name), columns @ ..] = &row[..] else {
+                return Err(unexpected_row());
+            };
+            let name = parse_name(name).ok_or_else(unexpected_row)?;
+            let corrupt = || corrupt_row(&name);
+            if kind == "lock" {
+                let stored = LockColumns::parse(columns).ok_or_else(corrupt)?;
+                locks.insert(name.clone(), LockRow::load(&name, stored, at.now)?);
+            } else if let Some(lock) = locks.get_mut(&name) {
+                lock.add(kind, columns, own, at.now).ok_or_else(corrupt)?;
+            }
         }
-        for (name, lock) in &mut locks {
-            lock.loaded = lock
-                .records
-                .live_records(name, BootTime::default())
-                .1
-                .into_iter()
-                .cloned()
-                .collect();
-        }
-        for row in counts {
-            let count =
-                || Some((parse_name(row[0].as_ref()?)?, number(&row[1])?, number(&row[2])?));
-            let (name, live, backlog) = count().ok_or_else(unexpected_row)?;
-            let Some(lock) = locks.get_mut(&name) else { continue };
-            let loaded = lock.records.live_records(&name, at.now).1.len() as u64;
-            lock.records.unloaded_waiters = live.saturating_sub(loaded);
-            lock.waiter_count = live + backlog;
+        for lock in locks.values_mut() {
+            lock.loaded_waiters = lock.waiters().into_iter().cloned().collect();
         }
         Ok((Self(locks), at))
     }
@@ -118,184 +105,217 @@ impl Transaction for LockRows {
     }
 }
 
-impl LockRow {
-    /// Returns a lock that has never been used, at time 0.
-    pub(super) fn unused(name: &Name) -> Self {
-        let name = name.clone();
-        let state = None;
-        let time_base = None;
-        let holder_token = None;
-        let stored = StoredRow {
-            name,
-            last_token: 0,
-            state,
-            time_base,
-            holder_token,
-            has_waiters: false,
-            last_seq: 0,
+impl LockColumns {
+    fn parse(columns: &[Option<String>]) -> Option<Self> {
+        let [last_token, state, holder_rows, waiter_rows, last_seq, lease @ ..] = columns else {
+            return None;
         };
-        Self::empty(stored, 0)
+        let exclusive = match lease.first()? {
+            Some(_) => Some(holder_row::parse(LockMode::Exclusive, lease)?),
+            None => None,
+        };
+        Some(Self {
+            last_token: number(last_token)?,
+            state: state.clone(),
+            holder_rows: number(holder_rows)?,
+            waiter_rows: number(waiter_rows)?,
+            last_seq: number(last_seq)?,
+            exclusive,
+        })
     }
+}
 
-    fn empty(stored: StoredRow, time_base: u64) -> Self {
+impl LockRow {
+    pub(super) fn load(name: &Name, stored: LockColumns, now: BootTime) -> Result<Self> {
+        let state = serde_json::from_str(stored.state.as_deref().unwrap_or("{}"));
+        let State { tombstones, capacity } = state.map_err(|_| corrupt_row(name))?;
         let mut records = Locks::default();
         records.last_seq = stored.last_seq;
-        Self { stored, records, time_base, loaded: Vec::new(), waiter_count: 0 }
+        let mut table = records.rows(name);
+        table.set_last_token(stored.last_token)?;
+        stored.exclusive.iter().try_for_each(|lease| table.set_lease(lease))?;
+        for (id, reason, until) in tombstones.into_iter().filter(|it| from_micros(it.2) > now) {
+            table.put_tombstone(&AttemptId::from_bytes(id.0), reason, now, from_micros(until))?;
+        }
+        if let Some(Capacity { permits, previous, version, until }) = capacity {
+            let record = CapacityRecord { permits, previous, version, until: from_micros(until) };
+            table.set_capacity(&record, now)?;
+        }
+        Ok(Self {
+            name: name.clone(),
+            stored,
+            records,
+            loaded_holders: Vec::new(),
+            loaded_waiters: Vec::new(),
+            waiter_count: 0,
+        })
     }
 
-    pub(super) fn load(stored: StoredRow, at: Timestamp) -> Result<Self> {
-        let time_base = stored.time_base.filter(|_| stored.state.is_some()).unwrap_or(at.wall_us);
-        let mut row = Self::empty(stored, time_base);
-        row.decode(at.now).ok_or_else(|| row.stored.corrupt())?;
-        Ok(row)
+    /// Adds a row of another table. A count follows the waiters that were read.
+    fn add(
+        &mut self,
+        kind: &str,
+        columns: &[Option<String>],
+        own: Channel,
+        now: BootTime,
+    ) -> Option<()> {
+        match (kind, columns) {
+            ("holder", [permits, capacity, lease @ ..]) => {
+                let mode = holder_row::parse_mode(permits, capacity, LockMode::Shared)?;
+                let lease = holder_row::parse(mode, lease)?;
+                self.records.rows(&self.name).set_lease(&lease).ok()?;
+                self.loaded_holders.push(lease);
+            }
+            ("waiter", _) => {
+                let mut waiter = waiter_row::parse(columns)?;
+                waiter.direct_handoff.take_if(|_| !own.is_at(waiter.channel));
+                self.records.rows(&self.name).set_waiter(&waiter).ok()?;
+            }
+            ("count", [live, backlog]) => {
+                let loaded = self.records.live_records(&self.name, now).1.len() as u64;
+                self.records.unloaded_waiters = number(live)?.saturating_sub(loaded);
+                self.waiter_count = number(live)? + number(backlog)?;
+            }
+            _ => return None,
+        }
+        Some(())
     }
 
     pub(super) fn snapshot(&self, now: BootTime) -> LockInfo {
-        let mut info = self.records.snapshot(&self.stored.name, now);
+        let mut info = self.records.snapshot(&self.name, now);
         info.waiter_count = self.waiter_count.max(info.waiter_count);
         info
     }
 
+    fn leases(&self) -> Vec<&LeaseRecord> {
+        self.records.live_records(&self.name, BootTime::default()).0
+    }
+
     fn waiters(&self) -> Vec<&WaiterRecord> {
-        self.records.live_records(&self.stored.name, BootTime::default()).1
+        self.records.live_records(&self.name, BootTime::default()).1
+    }
+
+    /// Returns the first `limit` readers and the first `limit` other waiters that were read, if there
+    /// may be more of their kind.
+    fn partial_heads(&self, limit: usize) -> Vec<Vec<&WaiterRecord>> {
+        let (readers, others): (Vec<_>, Vec<_>) =
+            self.loaded_waiters.iter().partition(|it| it.mode == LockMode::Shared);
+        [readers, others].iter().filter_map(|class| Some(class.get(..limit)?.to_vec())).collect()
     }
 
     /// Returns whether an operation may have gone past the part of the queue that was read, which is
     /// the first `limit` readers and the first `limit` other waiters.
     pub(super) fn needs_more_waiters(&self, limit: usize) -> bool {
         if limit == 0 {
-            return self.stored.has_waiters;
+            return self.stored.waiter_rows > 0;
         }
         let remaining: HashSet<_> = self.waiters().iter().map(|it| it.attempt_id).collect();
-        let (readers, others): (Vec<_>, Vec<_>) =
-            self.loaded.iter().partition(|it| it.mode == LockMode::Shared);
-        [readers, others]
-            .iter()
-            .filter_map(|class| class.get(..limit))
-            .any(|head| !head.iter().any(|waiter| remaining.contains(&waiter.attempt_id)))
+        let is_used_up =
+            |head: &Vec<&WaiterRecord>| !head.iter().any(|it| remaining.contains(&it.attempt_id));
+        self.partial_heads(limit).iter().any(is_used_up)
     }
 
-    /// Returns the statements that write the changes.
+    /// Returns the statements that write the changes. `limit` is as in
+    /// [`needs_more_waiters`](Self::needs_more_waiters).
     pub(super) fn writes(
         &mut self,
         sql: &Statements,
         now: BootTime,
-        queue_was_read: bool,
-    ) -> Result<Vec<String>> {
-        let columns = self.changes(now, queue_was_read)?;
-        let name = &self.stored.name;
-        let waiters = self.waiters();
-        let before: HashMap<_, _> = self.loaded.iter().map(|it| (it.attempt_id, it)).collect();
-        let (kept, added): (Vec<_>, Vec<_>) =
-            waiters.into_iter().partition(|it| before.get(&it.attempt_id) == Some(it));
-        let kept: HashSet<_> = kept.iter().map(|it| it.attempt_id).collect();
-        let removed: Vec<_> =
-            self.loaded.iter().map(|it| it.attempt_id).filter(|id| !kept.contains(id)).collect();
-        // The lock's row comes first. If a holder's check blocks it, no heartbeat has to wait too.
-        let mut writes = Vec::from_iter(columns.map(|columns| sql.write_lock(name, &columns)));
+        limit: usize,
+    ) -> Result<Vec<Statement>> {
+        let mut writes = self.write_own_row(sql, now, limit)?;
+        let name = &self.name;
+        let mut holders = self.leases();
+        holders.retain(|lease| lease.mode != LockMode::Exclusive);
+        let (removed, added) = difference(&self.loaded_holders, holders, |it| it.attempt_id);
+        writes.extend((!removed.is_empty()).then(|| sql.delete_holders(name, removed)));
+        writes.extend((!added.is_empty()).then(|| sql.insert_holders(name, &added)));
+        let (removed, added) = difference(&self.loaded_waiters, self.waiters(), |it| it.attempt_id);
         writes.extend((!removed.is_empty()).then(|| sql.delete_waiters(name, removed)));
         writes.extend((!added.is_empty()).then(|| sql.insert_waiters(name, &added)));
         Ok(writes)
     }
 
-    fn decode(&mut self, now: BootTime) -> Option<()> {
-        let state: State =
-            serde_json::from_str(self.stored.state.as_deref().unwrap_or("{}")).ok()?;
-        let time = |offset| from_micros(self.time_base.saturating_add_signed(offset));
-        let mut table = self.records.rows(&self.stored.name);
-        table.set_last_token(self.stored.last_token).ok()?;
-        for lease in state.leases {
-            let (client_info, owner) = lease.client.into_parts();
-            let lease = LeaseRecord {
-                attempt_id: AttemptId::from_bytes(lease.attempt.0),
-                mode: LockMode::decode(&lease.mode)?,
-                fencing_token: lease.token.or(self.stored.holder_token)?,
-                until: time(lease.until),
-                holder_deadline: time(lease.deadline),
-                provisional: lease.provisional,
-                owner,
-                client_info,
-            };
-            table.set_lease(&lease).ok()?;
-        }
-        for (id, reason, until) in state.tombstones.into_iter().filter(|it| time(it.2) > now) {
-            table.put_tombstone(&AttemptId::from_bytes(id.0), reason, now, time(until)).ok()?;
-        }
-        if let Some(Capacity { permits, previous, version, until }) = state.capacity {
-            let record = CapacityRecord { permits, previous, version, until: time(until) };
-            table.set_capacity(&record, now).ok()?;
-        }
-        Some(())
-    }
-
-    /// Returns the columns of the lock's own row, or `None` if nothing has changed.
-    pub(super) fn changes(
+    fn write_own_row(
         &mut self,
+        sql: &Statements,
         now: BootTime,
-        queue_was_read: bool,
-    ) -> Result<Option<LockColumns>> {
-        let name = &self.stored.name;
-        let capacity = self.records.rows(name).capacity(now)?;
-        let last_token = self.records.rows(name).last_token()?;
-        let totals = self.records.rows(name).totals()?;
-        let (leases, waiters) = self.records.live_records(name, BootTime::default());
-        // An operation can add a waiter without reading the queue.
-        let has_waiters = !waiters.is_empty() || (!queue_was_read && self.stored.has_waiters);
-        let tombstones: Vec<_> = self.records.tombstones().collect();
-        let expiries = (leases.iter().map(|it| it.until))
-            .chain(tombstones.iter().map(|it| it.2))
-            .chain(capacity.iter().map(|it| it.until));
-        let expires_at = expiries.max();
-        let exclusive = leases.first().filter(|lease| lease.mode == LockMode::Exclusive);
-        let uncontended = !has_waiters && tombstones.is_empty() && capacity.is_none();
-        let held = leases.first().map(|lease| match lease.mode.capacity() {
-            Some(capacity) => (capacity, to_micros(totals.first_end)),
-            None => (0, to_micros(totals.last_end)),
-        });
-        let state = self.encode(&leases, &tombstones, capacity);
-        let columns = LockColumns {
-            state: expires_at.and_then(|_| serde_json::to_string(&state).ok()),
-            time_base: self.time_base,
-            expires_at: to_micros(expires_at.unwrap_or(now)),
-            last_token,
-            holder_token: exclusive.map(|lease| lease.fencing_token),
-            sole_holder: exclusive.filter(|_| uncontended).map(|lease| lease.attempt_id),
-            handoffs: messages_for_pollers(&leases, &waiters),
-            held,
-            has_waiters,
-            last_seq: self.records.last_seq,
-        };
-        let StoredRow { state, last_token, has_waiters, last_seq, .. } = &self.stored;
-        let before = (state, *last_token, *has_waiters, *last_seq);
-        let after = (&columns.state, columns.last_token, columns.has_waiters, columns.last_seq);
-        Ok((before != after).then_some(columns))
+        limit: usize,
+    ) -> Result<Vec<Statement>> {
+        let row = self.columns(now, limit)?;
+        if row == self.stored {
+            return Ok(Vec::new());
+        }
+        let capacity = self.records.rows(&self.name).capacity(now)?;
+        let tombstones = self.records.tombstones().map(|(_, _, until)| until);
+        let expires_at = tombstones.chain(capacity.iter().map(|it| it.until)).fold(now, Ord::max);
+        let mut columns = vec![
+            ("last_token", Value::number(row.last_token)),
+            ("expires_at", Value::number(to_micros(expires_at))),
+            ("state", Value::Text(row.state)),
+            ("resized_to", Value::Number(capacity.map(|it| it.permits.into()))),
+            ("holder_rows", Value::number(row.holder_rows)),
+            ("waiter_rows", Value::number(row.waiter_rows)),
+            ("last_seq", Value::number(row.last_seq)),
+        ];
+        columns.extend(
+            holder_row::COLUMNS.into_iter().zip(holder_row::values(row.exclusive.as_ref())),
+        );
+        let token = |lease: &Option<LeaseRecord>| lease.as_ref().map(|it| it.fencing_token);
+        let ends_lease =
+            token(&self.stored.exclusive).is_some_and(|it| Some(it) != token(&row.exclusive));
+        let check = ends_lease.then(|| sql.awaiting_holder(&self.name));
+        Ok(check.into_iter().chain([sql.write_lock(&self.name, columns)]).collect())
     }
 
-    fn encode(
-        &self,
-        leases: &[&LeaseRecord],
-        tombstones: &[(AttemptId, TombstoneReason, BootTime)],
-        capacity: Option<CapacityRecord>,
-    ) -> State {
-        let offset = |time| to_micros(time).wrapping_sub(self.time_base).cast_signed();
-        let lease = |lease: &&LeaseRecord| Lease {
-            attempt: Id(*lease.attempt_id.as_bytes()),
-            mode: lease.mode.encode(),
-            token: (lease.mode != LockMode::Exclusive).then_some(lease.fencing_token),
-            until: offset(lease.until),
-            deadline: offset(lease.holder_deadline),
-            provisional: lease.provisional,
-            client: ClientRecord::new(&lease.client_info, lease.owner),
-        };
-        State {
-            leases: leases.iter().map(lease).collect(),
+    /// Returns the current columns of the lock's own row.
+    pub(super) fn columns(&mut self, now: BootTime, limit: usize) -> Result<LockColumns> {
+        let last_token = self.records.rows(&self.name).last_token()?;
+        let capacity = self.records.rows(&self.name).capacity(now)?;
+        let tombstones = self.records.tombstones();
+        let state = State {
             tombstones: tombstones
-                .iter()
-                .map(|&(id, reason, until)| (Id(*id.as_bytes()), reason, offset(until)))
+                .map(|(id, reason, until)| (Id(*id.as_bytes()), reason, to_micros(until)))
                 .collect(),
             capacity: capacity.map(|CapacityRecord { permits, previous, version, until }| {
-                Capacity { permits, previous, version, until: offset(until) }
+                Capacity { permits, previous, version, until: to_micros(until) }
             }),
+        };
+        let has_state = !state.tombstones.is_empty() || state.capacity.is_some();
+        // Reading the whole queue corrects a count that a sweep has left too high.
+        let unread_waiters = if self.partial_heads(limit).is_empty() {
+            0
+        } else {
+            self.stored.waiter_rows.saturating_sub(self.loaded_waiters.len() as u64)
+        };
+        let (exclusive, shared): (Vec<_>, Vec<_>) =
+            self.leases().into_iter().partition(|lease| lease.mode == LockMode::Exclusive);
+        Ok(LockColumns {
+            last_token,
+            state: serde_json::to_string(&state).ok().filter(|_| has_state),
+            holder_rows: shared.len() as u64,
+            waiter_rows: unread_waiters + self.waiters().len() as u64,
+            last_seq: self.records.last_seq,
+            exclusive: exclusive.first().map(|lease| (*lease).clone()),
+        })
+    }
+}
+
+/// Returns the attempts whose rows must be deleted, and the records that must be inserted. A record that
+/// has changed is in both.
+fn difference<'a, T: PartialEq>(
+    before: &[T],
+    after: Vec<&'a T>,
+    id: impl Fn(&T) -> AttemptId,
+) -> (Vec<AttemptId>, Vec<&'a T>) {
+    let mut removed: HashMap<_, _> = before.iter().map(|record| (id(record), record)).collect();
+    let mut added = Vec::new();
+    for record in after {
+        if removed.get(&id(record)) == Some(&record) {
+            removed.remove(&id(record));
+        } else {
+            added.push(record);
         }
     }
+    (removed.into_keys().collect(), added)
 }

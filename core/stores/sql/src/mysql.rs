@@ -16,7 +16,7 @@ use super::SqlUrl;
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
 use super::url::is_socket;
 
-/// Overrides the server's defaults. The timeouts are in seconds; see `statements.rs`. The network
+/// Overrides the server's defaults. The timeouts are in seconds; see `transaction.rs`. The network
 /// timeouts free the rows of a client that stops in the middle of a request or a response.
 const SESSION_SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
     SET SESSION autocommit = 1, completion_type = 0, innodb_lock_wait_timeout = 2, lock_wait_timeout = 2, \
@@ -174,8 +174,10 @@ fn failure_of(code: u16, state: &str) -> Failure {
         1020 | 1412 | 1213 | 3101 => Failure::Conflict,
         // Limits on connections, threads and transactions.
         1040 | 1041 | 1135 | 1203 | 1226 | 1637 => Failure::Full,
-        // A lock wait or statement has timed out, or was interrupted.
-        1205 | 1223 | 1317 | 1969 | 3024 | 3572 => Failure::Busy,
+        // A lock wait has timed out, or was not allowed. Only a read has a time limit.
+        1205 | 3024 | 3572 => Failure::Blocked,
+        // A statement has timed out, or was interrupted.
+        1223 | 1317 | 1969 => Failure::Busy,
         // The server is starting or offline, or is not in step with its Galera cluster or its group.
         1047 | 3032 | 3100 | 3168 | 3796..=3798 => Failure::Busy,
         // The commit has failed in the storage engine or in replication, with an unknown outcome.

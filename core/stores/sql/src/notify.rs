@@ -5,27 +5,33 @@
 //! Until then, and always on MySQL, the client polls with one read-only query for all its waiters.
 
 use std::collections::{BTreeSet, HashMap};
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
-use leasehold_engine::raw::queue::rules::{LeaseRecord, WaiterRecord};
 use leasehold_engine::raw::queue::{AcquireResponse, BackendListener, HandOffNotice, Heartbeat};
 use leasehold_engine::raw::runtime::{run_unless, timeout_at};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, BootTime};
-use leasehold_engine::{Name, Result};
+use leasehold_engine::{LockMode, Name, Result};
+use lru::LruCache;
 use tokio::sync::{Notify, mpsc};
 
+use super::channel::{Channel, is_listening};
+use super::columns::{attempt, number, parse_name};
 use super::connector::{Connector, HostConnection, Role};
-use super::pool::{Pool, Urgency};
-use super::statements::{Statements, StoredRow, parse_name};
+use super::driver::Row;
+use super::pool::Pool;
+use super::request::{Request, Urgency};
+use super::statements::Statements;
 
-/// The polling interval is a tenth of the time since the last new wait or move in a queue,
-/// within these bounds.
+/// The polling interval is a tenth of the time since the last new wait, or since a waiter that is near
+/// the head of its queue has moved, within these bounds.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(3);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
-const MAX_ANNOUNCED: usize = 8;
+const NEAR_HEAD: u64 = 8;
+const MAX_CONTENDED: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 const TEST_MESSAGE: &str = "test";
 const TEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay after a subscription could not be started, and between polls of a missing table.
@@ -35,8 +41,9 @@ pub(super) struct Notifier {
     connector: Arc<Connector>,
     pool: Arc<Pool>,
     pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
-    /// This client's channel. It fits a BIGINT, and is never 0, which stands for a client that polls.
-    pub(super) own_channel: u64,
+    pub(super) own_channel: Channel,
+    /// Some of the locks that had a queue when this client last used them.
+    contended: Mutex<LruCache<Name, ()>>,
     state: Mutex<State>,
     new_wait: Notify,
 }
@@ -47,7 +54,6 @@ struct State {
     waiters: HashMap<AttemptId, Waiter>,
     /// The entries to poll, each with the last token that was seen and the end of the watch.
     watches: HashMap<Name, (u64, BootTime)>,
-    last_queued: Option<AttemptId>,
     last_new_wait: BootTime,
     channel_used_at: BootTime,
     polling: bool,
@@ -64,28 +70,26 @@ enum Subscription {
 
 struct Waiter {
     name: Name,
+    mode: LockMode,
     /// Whether a notice has arrived since the last request was sent.
     notified: bool,
     polled: bool,
-    /// How many waiters were ahead of it, when it was last seen near the head of the queue.
-    position: Option<usize>,
+    /// Its place in the order of arrival, or 0 if it may be granted at any time.
+    seq: u64,
+    /// How many waiters had left its queue at the last poll.
+    departures: u64,
     expires: BootTime,
 }
 
-/// Returns what a lock's row tells the clients that poll: its provisional leases, and which waiters
-/// are near the head of the queue. Only their clients need to poll often.
-pub(super) fn messages_for_pollers(
-    leases: &[&LeaseRecord],
-    waiters: &[&WaiterRecord],
-) -> Option<String> {
-    let grants = leases.iter().filter(|lease| lease.provisional);
-    let grants = grants.map(|lease| grant_message(lease.attempt_id, lease.fencing_token));
-    let next = waiters.iter().take(MAX_ANNOUNCED).enumerate().filter(|(_, it)| it.channel == 0);
-    let next = next.map(|(position, it)| format!("next {} {position}", it.attempt_id.to_hex()));
-    let messages: Vec<_> = grants.chain(next).collect();
-    (!messages.is_empty()).then(|| messages.join("\n"))
+/// The names that one poll reads.
+struct Polled {
+    locks: BTreeSet<Name>,
+    /// Those for which a reader or a permit holder waits.
+    shared: BTreeSet<Name>,
+    entries: Vec<Name>,
 }
 
+/// `release.rs` builds the same text in SQL.
 pub(super) fn grant_message(attempt_id: AttemptId, fencing_token: u64) -> String {
     format!("grant {} {fencing_token}", attempt_id.to_hex())
 }
@@ -96,24 +100,24 @@ pub(super) fn kv_message(name: &Name) -> String {
 
 impl Notifier {
     pub(super) fn new(connector: &Arc<Connector>, pool: &Arc<Pool>) -> Arc<Self> {
-        let random = u128::from_be_bytes(*connector.env.attempt_id().as_bytes());
         let subscription =
             if connector.sql.url.listen { Subscription::Idle } else { Subscription::Unsupported };
         Arc::new(Self {
             connector: Arc::clone(connector),
             pool: Arc::clone(pool),
             listener: OnceLock::new(),
-            own_channel: (random as u64 >> 1) | 1,
+            own_channel: Channel::random(&connector.env),
+            contended: Mutex::new(LruCache::new(MAX_CONTENDED)),
             state: Mutex::new(State { subscription, ..State::default() }),
             new_wait: Notify::new(),
         })
     }
 
-    /// Returns the channel to record with a waiter or a watch.
-    pub(super) fn channel(&self) -> u64 {
+    /// Returns the [address](Channel) to record with a waiter or a watch.
+    pub(super) fn address(&self) -> u64 {
         let mut state = lock(&self.state);
         state.channel_used_at = self.connector.env.now();
-        if state.subscription == Subscription::Active { self.own_channel } else { 0 }
+        self.own_channel.address(state.subscription == Subscription::Active)
     }
 
     /// Returns whether this client will never be notified.
@@ -125,17 +129,17 @@ impl Notifier {
         lock(&self.state).waiters.contains_key(&attempt_id)
     }
 
-    /// Returns whether this client's latest waiter is still in the queue of `name`.
-    pub(super) fn has_waiters(&self, name: &Name) -> bool {
-        let state = lock(&self.state);
-        state
-            .last_queued
-            .as_ref()
-            .is_some_and(|id| state.waiters.get(id).is_some_and(|it| it.name == *name))
+    /// Returns whether a lock is likely to have a queue. This only decides which shortcut is tried first.
+    pub(super) fn is_contended(&self, name: &Name) -> bool {
+        lock(&self.contended).contains(name)
+    }
+
+    pub(super) fn on_empty_queue(&self, name: &Name) {
+        lock(&self.contended).pop(name);
     }
 
     /// Records that `requests` are about to be sent.
-    pub(super) fn on_requests(&self, requests: &[AcquireRequest], channel: u64) {
+    pub(super) fn on_requests(&self, requests: &[AcquireRequest], address: u64) {
         let mut state = lock(&self.state);
         let now = self.connector.env.now();
         if state.waiters.len() == state.waiters.capacity() {
@@ -143,14 +147,22 @@ impl Notifier {
         }
         for request in requests {
             let Some(wait) = request.wait else { continue };
-            let name = request.name.clone();
-            let expires = now + REQUEST_TIMEOUT + wait.waiter_ttl;
-            let waiter =
-                Waiter { name, notified: false, polled: channel == 0, position: None, expires };
-            if state.waiters.insert(request.attempt_id, waiter).is_none() {
-                state.last_new_wait = now;
-            }
+            let waiter = Waiter {
+                name: request.name.clone(),
+                mode: request.mode,
+                notified: false,
+                polled: !is_listening(address),
+                seq: 0,
+                departures: 0,
+                expires: now + REQUEST_TIMEOUT + wait.waiter_ttl,
+            };
+            state.waiters.insert(request.attempt_id, waiter);
         }
+    }
+
+    /// Records the `seq` of a waiter that will not overtake others.
+    pub(super) fn on_appended(&self, attempt_id: AttemptId, seq: u64) {
+        lock(&self.state).waiters.entry(attempt_id).and_modify(|waiter| waiter.seq = seq);
     }
 
     pub(super) fn on_responses(
@@ -159,36 +171,37 @@ impl Notifier {
         responses: &[AcquireResponse],
     ) {
         let mut state = lock(&self.state);
-        for (AcquireRequest { attempt_id, .. }, response) in requests.iter().zip(responses) {
+        for (AcquireRequest { name, attempt_id, .. }, response) in requests.iter().zip(responses) {
             if !matches!(response, AcquireResponse::Queued { .. }) {
                 state.waiters.remove(attempt_id);
                 continue;
             }
-            state.last_queued = Some(*attempt_id);
+            lock(&self.contended).put(name.clone(), ());
             if state.waiters.get(attempt_id).is_some_and(|waiter| waiter.polled) {
+                state.last_new_wait = self.connector.env.now();
                 self.start_tasks(&mut state);
             }
         }
     }
 
-    /// Records that the waiters of `heartbeats` have been refreshed, and now have `channel`.
-    pub(super) fn on_heartbeats(self: &Arc<Self>, heartbeats: &[Heartbeat], channel: u64) {
+    /// Records that the waiters of `heartbeats` have been refreshed, and now have `address`.
+    pub(super) fn on_heartbeats(self: &Arc<Self>, heartbeats: &[Heartbeat], address: u64) {
         let mut state = lock(&self.state);
         let now = self.connector.env.now();
         for (attempt_id, wait) in heartbeats.iter().flat_map(Heartbeat::options) {
             if let Some(waiter) = state.waiters.get_mut(&attempt_id) {
                 (waiter.polled, waiter.expires) =
-                    (channel == 0, now + REQUEST_TIMEOUT + wait.waiter_ttl);
+                    (!is_listening(address), now + REQUEST_TIMEOUT + wait.waiter_ttl);
             }
         }
-        if channel == 0 {
+        if !is_listening(address) {
             self.start_tasks(&mut state);
         }
     }
 
-    /// Returns whether the attempt was waiting.
+    /// Returns whether the attempt was waiting, and is not known to have been granted.
     pub(super) fn forget(&self, attempt_id: AttemptId) -> bool {
-        lock(&self.state).waiters.remove(&attempt_id).is_some()
+        lock(&self.state).waiters.remove(&attempt_id).is_some_and(|waiter| !waiter.notified)
     }
 
     /// Polls an entry for `duration`, until its row's last token differs from `last_token`.
@@ -204,35 +217,42 @@ impl Notifier {
         self.start_tasks(&mut state);
     }
 
-    /// Handles a [`kv_message`] or one of the [`messages_for_pollers`]. Others are ignored.
-    pub(super) fn dispatch(&self, message: &str) -> Option<()> {
-        let listener = self.listener.get()?.upgrade()?;
+    /// Passes on the first notice for a waiter of this client.
+    pub(super) fn on_grant(&self, notice: HandOffNotice) {
+        let mark = |waiter: &mut Waiter| std::mem::replace(&mut waiter.notified, true);
+        let was_notified = lock(&self.state).waiters.get_mut(&notice.attempt_id).map(mark);
+        if let (Some(false), Some(listener)) = (was_notified, self.listener()) {
+            listener.on_grant(notice);
+        }
+    }
+
+    /// Reports a lease that must be confirmed, because it is not known when it began.
+    fn on_provisional_grant(&self, attempt_id: AttemptId, fencing_token: u64) {
+        self.on_grant(HandOffNotice {
+            attempt_id,
+            fencing_token,
+            provisional: true,
+            not_before: None,
+        });
+    }
+
+    fn on_kv_change(&self, name: &Name) {
+        lock(&self.state).watches.remove(name);
+        if let Some(listener) = self.listener() {
+            listener.on_kv_change(name);
+        }
+    }
+
+    fn listener(&self) -> Option<Arc<dyn BackendListener>> {
+        self.listener.get()?.upgrade()
+    }
+
+    /// Handles a [`kv_message`] or a [`grant_message`]. Others are ignored.
+    fn dispatch(&self, message: &str) -> Option<()> {
         match message.split(' ').collect::<Vec<_>>()[..] {
-            ["kv", name] => {
-                let name = parse_name(name)?;
-                lock(&self.state).watches.remove(&name);
-                listener.on_kv_change(&name);
-            }
+            ["kv", name] => self.on_kv_change(&parse_name(name)?),
             ["grant", attempt_id, token] => {
-                let attempt_id = AttemptId::from_hex(attempt_id)?;
-                let fencing_token = token.parse().ok()?;
-                let mark = |waiter: &mut Waiter| std::mem::replace(&mut waiter.notified, true);
-                let was_notified = lock(&self.state).waiters.get_mut(&attempt_id).map(mark)?;
-                if !was_notified {
-                    listener.on_grant(HandOffNotice {
-                        attempt_id,
-                        fencing_token,
-                        provisional: true,
-                    });
-                }
-            }
-            ["next", attempt_id, position] => {
-                let mut state = lock(&self.state);
-                let position = position.parse().ok()?;
-                let waiter = state.waiters.get_mut(&AttemptId::from_hex(attempt_id)?)?;
-                if waiter.position.replace(position) != Some(position) {
-                    state.last_new_wait = self.connector.env.now();
-                }
+                self.on_provisional_grant(AttemptId::from_hex(attempt_id)?, token.parse().ok()?);
             }
             _ => return None,
         }
@@ -264,34 +284,34 @@ impl Notifier {
             if env.now() < due && timeout_at(env, due, self.new_wait.notified()).await.is_some() {
                 continue;
             }
-            let Some((locks, entries)) = self.names_to_poll() else { return };
+            let Some(names) = self.names_to_poll() else { return };
             // After an error, heartbeats find the grants and report the outage.
-            let _ = self.poll_once(&locks, &entries).await;
+            let _ = self.poll_once(&names).await;
             last_poll = env.now();
         }
     }
 
-    /// Returns the locks and the entries to poll, or ends polling if there are none.
-    fn names_to_poll(&self) -> Option<(Vec<Name>, Vec<Name>)> {
+    /// Returns what to poll, or ends polling if there is nothing.
+    fn names_to_poll(&self) -> Option<Polled> {
         let mut state = lock(&self.state);
         let now = self.connector.env.now();
         state.waiters.retain(|_, waiter| waiter.expires > now);
         state.watches.retain(|_, (_, until)| *until > now);
-        let waiters = state.waiters.values().filter(|waiter| waiter.polled);
-        let locks: BTreeSet<_> = waiters.map(|waiter| waiter.name.clone()).collect();
-        state.polling = !locks.is_empty() || !state.watches.is_empty();
-        state
-            .polling
-            .then(|| (locks.into_iter().collect(), state.watches.keys().cloned().collect()))
+        let waiters = || state.waiters.values().filter(|waiter| waiter.polled && !waiter.notified);
+        let sharers = waiters().filter(|waiter| waiter.mode != LockMode::Exclusive);
+        let names = Polled {
+            locks: waiters().map(|waiter| waiter.name.clone()).collect(),
+            shared: sharers.map(|waiter| waiter.name.clone()).collect(),
+            entries: state.watches.keys().cloned().collect(),
+        };
+        state.polling = !names.locks.is_empty() || !names.entries.is_empty();
+        state.polling.then_some(names)
     }
 
-    async fn poll_once(&self, locks: &[Name], entries: &[Name]) -> Result<()> {
+    async fn poll_once(&self, Polled { locks, shared, entries }: &Polled) -> Result<()> {
         let sql = &self.connector.sql;
         if !locks.is_empty() {
-            let rows = self.pool.read(Urgency::High, sql.read_handoffs(locks)).await?;
-            for message in rows.iter().flatten().flatten().flat_map(|column| column.lines()) {
-                self.dispatch(message);
-            }
+            self.on_polled_locks(&self.pool.read(Urgency::High, sql.poll(locks, shared)).await?);
         }
         if !entries.is_empty() {
             let rows = self.pool.read(Urgency::Normal, sql.read_versions(entries)).await?;
@@ -300,14 +320,37 @@ impl Notifier {
                 let env = &self.connector.env;
                 timeout_at(env, env.now() + RETRY_DELAY, self.new_wait.notified()).await;
             }
-            for StoredRow { name, last_token, .. } in StoredRow::parse_all(rows)?.0 {
+            let version = |row: &Row| Some((parse_name(row[0].as_ref()?)?, number(row.get(1)?)?));
+            for (name, last_token) in rows.iter().filter_map(version) {
                 if lock(&self.state).watches.get(&name).is_some_and(|(seen, _)| last_token > *seen)
                 {
-                    self.dispatch(&kv_message(&name));
+                    self.on_kv_change(&name);
                 }
             }
         }
         Ok(())
+    }
+
+    /// Handles the rows of [`Statements::poll`].
+    fn on_polled_locks(&self, rows: &[Row]) {
+        let mut departures = HashMap::new();
+        for row in rows {
+            let [lock @ .., holder, token] = &row[..] else { continue };
+            if let Some((attempt_id, token)) = attempt(holder).zip(number(token)) {
+                self.on_provisional_grant(attempt_id, token);
+            }
+            if let [Some(name), count] = lock {
+                departures.extend(parse_name(name).zip(number(count)));
+            }
+        }
+        let State { waiters, last_new_wait, .. } = &mut *lock(&self.state);
+        for waiter in waiters.values_mut().filter(|waiter| !waiter.notified) {
+            let Some(&count) = departures.get(&waiter.name) else { continue };
+            let has_moved = std::mem::replace(&mut waiter.departures, count) != count;
+            if has_moved && waiter.seq <= count + NEAR_HEAD {
+                *last_new_wait = self.connector.env.now();
+            }
+        }
     }
 
     async fn subscribe(self: Arc<Self>) {
@@ -317,9 +360,7 @@ impl Notifier {
             env.sleep_until(env.now() + env.jitter(RETRY_DELAY)).await;
         }
         let previous = std::mem::replace(&mut lock(&self.state).subscription, next);
-        if let (Subscription::Active, Some(listener)) =
-            (previous, self.listener.get().and_then(Weak::upgrade))
-        {
+        if let (Subscription::Active, Some(listener)) = (previous, self.listener()) {
             listener.on_disconnect();
         }
     }
@@ -329,14 +370,14 @@ impl Notifier {
     async fn listen(&self) -> Option<Subscription> {
         let Connector { env, sql, .. } = &*self.connector;
         // With a channel, a watch is a write, which would create the tables.
-        self.pool.read(Urgency::Normal, sql.ping()).await.ok()?.pop()?;
+        self.pool.read(Urgency::Normal, sql.ping(&sql.tables())).await.ok()?.pop()?;
         let (sender, mut messages) = mpsc::unbounded_channel();
         let forward = move |message: Option<&str>| drop(sender.send(message.map(str::to_owned)));
         let HostConnection { mut connection, host } =
             self.connector.connect(Role::Requests, Some(Arc::new(forward))).await.ok()?;
-        let listen = Statements::listen(self.own_channel);
+        let listen = Statements::listen(self.own_channel.0);
         timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
-        self.pool.query(sql.notify(self.own_channel, TEST_MESSAGE)).await.ok()?;
+        self.pool.query(Request::new(sql.notify(self.own_channel.0, TEST_MESSAGE))).await.ok()?;
         let Some(test) = timeout_at(env, env.now() + TEST_TIMEOUT, messages.recv()).await else {
             let url = sql.url.to_string();
             env.log(move || tracing::info!(%url, "notifications do not arrive; waiters poll"));

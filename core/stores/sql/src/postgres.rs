@@ -1,16 +1,25 @@
 //! The driver for PostgreSQL, on tokio-postgres. It uses only the simple query protocol, which
 //! works behind every connection pooler.
+//!
+//! Planning would take most of the server's time, so statements are cached with SQL's `PREPARE`. A pooler
+//! in transaction mode moves between the server's connections, and a statement is then missing or already
+//! there. After the first such error, the client sends text.
 
+use std::collections::HashSet;
 use std::error::Error as _;
 use std::future::poll_fn;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use futures_util::TryStreamExt;
 use leasehold_engine::raw::runtime::{run_unless, spawn_here};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use leasehold_net::sys::socket::UnixStream;
 use leasehold_net::{TlsOptions, TlsVerify, tcp, tls};
 use tokio_postgres::config::{ChannelBinding, SslMode};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -18,6 +27,7 @@ use tokio_util::either::Either;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use super::script::{RowWait, Script, Statement};
 use super::url::is_socket;
 use super::{SqlUrl, passfile};
 
@@ -27,13 +37,14 @@ const STANDBY_WAIT_ROUTINE: &str = "SyncRepWaitForLSN";
 
 /// Poolers and proxies use one code for all their errors, so only the text distinguishes them. These are
 /// from pgbouncer, Supavisor and Neon's proxy, in lower case.
-const PROXY_ERRORS: [(&str, Failure); 8] = [
+const PROXY_ERRORS: [(&str, Failure); 9] = [
     ("authentication failed", Failure::Authentication),
     ("no such user", Failure::Authentication),
     ("no such database", Failure::Other),
     ("unsupported startup parameter", Failure::Other),
     ("max client", Failure::Full),
     ("max_client_conn", Failure::Full),
+    ("query_wait_timeout", Failure::Full),
     ("too many connection", Failure::Full),
     ("connect to compute node", Failure::Busy),
 ];
@@ -43,6 +54,7 @@ type Stream = Either<tcp::Socket, tcp::Socket<UnixStream>>;
 #[derive(Default)]
 pub(super) struct PostgresDriver {
     preferred_address: AtomicUsize,
+    is_behind_pooler: Arc<AtomicBool>,
 }
 
 struct PostgresConnection {
@@ -50,6 +62,9 @@ struct PostgresConnection {
     url: Arc<SqlUrl>,
     /// Whether a commit has returned without the confirmation of the synchronous standby.
     unreplicated: Arc<AtomicBool>,
+    is_behind_pooler: Arc<AtomicBool>,
+    /// The hashes of the statements that this connection has prepared.
+    prepared: HashSet<u64>,
     /// tokio-postgres would keep the socket open until all responses have arrived.
     _close_on_drop: DropGuard,
 }
@@ -156,31 +171,104 @@ impl Driver for PostgresDriver {
             // In this order, an idle connection first sends `Terminate`, and the server logs no error.
             let drive = run_unless(drive, closed.clone().cancelled_owned());
             spawn_here(async { drive.await.unwrap_or(()) });
-            let url = Arc::clone(url);
-            let _close_on_drop = closed.drop_guard();
-            Ok(Box::new(PostgresConnection { client, url, unreplicated, _close_on_drop }) as _)
+            Ok(Box::new(PostgresConnection {
+                client,
+                url: Arc::clone(url),
+                unreplicated,
+                is_behind_pooler: Arc::clone(&self.is_behind_pooler),
+                prepared: HashSet::new(),
+                _close_on_drop: closed.drop_guard(),
+            }) as _)
         })
     }
 }
 
 impl Connection for PostgresConnection {
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
+        Box::pin(self.query(sql, |_| {}))
+    }
+
+    fn run_script<'a>(
+        &'a mut self,
+        script: &'a Script,
+        wait: RowWait,
+    ) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
         Box::pin(async move {
-            let messages = self.client.simple_query(sql).await;
-            let messages = messages.map_err(|error| classify(&self.url, &error))?;
-            if self.unreplicated.swap(false, Ordering::SeqCst) {
-                let warning = "the commit might not have been replicated to the standby";
-                return Err(SqlError::from_server(&self.url, Failure::Busy, warning));
+            if self.is_behind_pooler.load(Ordering::Relaxed) {
+                return self.run(&script.to_text(wait)).await;
             }
-            let rows = messages.into_iter().filter_map(|message| match message {
+            let (statements, new) = self.with_executes(script, wait);
+            let mut completed = 0;
+            let result = self.query(&statements.join("; "), |count| completed = count).await;
+            // A rollback does not undo `PREPARE`, but an error skips the statements after it.
+            let prepared = new.into_iter().filter(|(index, _)| *index < completed);
+            self.prepared.extend(prepared.map(|(_, hash)| hash));
+            result
+        })
+    }
+}
+
+impl PostgresConnection {
+    /// Returns the statements to send, and the index and the hash of each that is a `PREPARE`.
+    fn with_executes(&self, script: &Script, wait: RowWait) -> (Vec<String>, Vec<(usize, u64)>) {
+        let mut statements = Vec::new();
+        let mut new = Vec::new();
+        for statement in &script.statements {
+            let Statement::Template { text, arguments, .. } = statement else {
+                statements.push(statement.to_text(wait));
+                continue;
+            };
+            let mut hasher = DefaultHasher::new();
+            text.hash(&mut hasher);
+            let hash = hasher.finish();
+            if !self.prepared.contains(&hash) && new.iter().all(|(_, other)| *other != hash) {
+                new.push((statements.len(), hash));
+                statements.push(format!("PREPARE leasehold_{hash:016x} AS {text}"));
+            }
+            statements.push(format!("EXECUTE leasehold_{hash:016x}({})", arguments.join(",")));
+        }
+        (statements, new)
+    }
+
+    /// Runs `sql`, and calls `on_progress` with the number of statements that have completed.
+    async fn query(
+        &self,
+        sql: &str,
+        mut on_progress: impl FnMut(usize),
+    ) -> Result<Vec<Row>, SqlError> {
+        let failed = |error| self.classify(&error);
+        let mut messages = pin!(self.client.simple_query_raw(sql).await.map_err(failed)?);
+        let mut rows = Vec::new();
+        let mut completed = 0;
+        while let Some(message) = messages.try_next().await.map_err(failed)? {
+            match message {
                 SimpleQueryMessage::Row(row) => {
                     let column = |index| row.try_get(index).ok().flatten().map(str::to_owned);
-                    Some((0..row.len()).map(column).collect())
+                    rows.push((0..row.len()).map(column).collect());
                 }
-                _ => None,
-            });
-            Ok(rows.collect())
-        })
+                SimpleQueryMessage::CommandComplete(_) => {
+                    completed += 1;
+                    on_progress(completed);
+                }
+                _ => {}
+            }
+        }
+        if self.unreplicated.swap(false, Ordering::SeqCst) {
+            let warning = "the commit might not have been replicated to the standby";
+            return Err(SqlError::from_server(&self.url, Failure::Busy, warning));
+        }
+        Ok(rows)
+    }
+
+    fn classify(&self, error: &tokio_postgres::Error) -> SqlError {
+        let of_pooler = [SqlState::INVALID_SQL_STATEMENT_NAME, SqlState::DUPLICATE_PSTATEMENT];
+        match error.as_db_error() {
+            Some(error) if of_pooler.contains(error.code()) => {
+                self.is_behind_pooler.store(true, Ordering::Relaxed);
+                SqlError::from_server(&self.url, Failure::Conflict, error.message())
+            }
+            _ => classify(&self.url, error),
+        }
     }
 }
 
@@ -203,7 +291,8 @@ fn failure_of(code: &str, message: &str) -> Failure {
         ("40", _) | (_, "72000") => Failure::Conflict,
         (_, "53100" | "53200") => Failure::OutOfSpace,
         (_, "53300") => Failure::Full,
-        // Insufficient resources, objects that are locked or closed, and the system's errors.
+        (_, "55P03") => Failure::Blocked,
+        // Insufficient resources, objects that are in use or closed, and the system's errors.
         ("53" | "55" | "58", _) | (_, "57014" | "57P03") => Failure::Busy,
         ("08" | "57", _) => Failure::Disconnected,
         (_, "25006") => Failure::ReadOnly,

@@ -4,7 +4,8 @@ use leasehold_engine::Result;
 use leasehold_engine::raw::postgres_catalog as catalog;
 
 use super::connector::{Connector, Role};
-use super::pool::{Pool, Urgency};
+use super::pool::Pool;
+use super::request::{Request, Urgency};
 use super::{SqlUrl, Vendor};
 
 impl SqlUrl {
@@ -18,10 +19,10 @@ impl SqlUrl {
         // Only a read waits for a database that is starting.
         let mut result = pool.read(Urgency::Normal, "SELECT 1".to_owned()).await.map(drop);
         if result.is_ok() {
-            result = pool.query(connector.sql.create_tables()).await.map(drop);
+            result = pool.query(Request::new(connector.sql.create_tables())).await.map(drop);
         }
         pool.close();
-        result
+        Ok(result?)
     }
 
     /// Returns the statements that create the tables, unless they exist.
@@ -51,18 +52,23 @@ CREATE TABLE IF NOT EXISTS {locks} (
             }
             return create + "\n";
         }
+        let holders = self.table("holders");
         let waiters = self.table("waiters");
+        let by_name = format!("{prefix}holders_name");
         let order = format!("{prefix}queue_order");
         let owner = format!("{prefix}queue_owner");
-        let (inline_indexes, indexes) = match self.vendor {
+        let (holder_keys, waiter_keys, indexes) = match self.vendor {
             Vendor::Postgres => (
                 String::new(),
+                String::new(),
                 format!(
-                    "CREATE INDEX IF NOT EXISTS {order} ON {waiters} (name, precedence, seq);\n\
+                    "CREATE INDEX IF NOT EXISTS {by_name} ON {holders} (name);\n\
+                     CREATE INDEX IF NOT EXISTS {order} ON {waiters} (name, precedence, seq);\n\
                      CREATE INDEX IF NOT EXISTS {owner} ON {waiters} (owner) WHERE owner IS NOT NULL;\n"
                 ),
             ),
             Vendor::Mysql => (
+                format!(",\n  KEY {by_name} (name)"),
                 format!(",\n  KEY {order} (name, precedence, seq),\n  KEY {owner} (owner)"),
                 String::new(),
             ),
@@ -73,17 +79,32 @@ CREATE TABLE IF NOT EXISTS {locks} (
 CREATE TABLE IF NOT EXISTS {locks} (
   name {name} PRIMARY KEY,
   last_token BIGINT NOT NULL, -- the highest fencing token so far
-  expires_at BIGINT NOT NULL, -- when the last record in the state expires
-  state {text}, -- leases and tombstones as JSON, or NULL if there are none
-  time_base BIGINT, -- the origin of the times in the state
-  holder_token BIGINT, -- the fencing token of the exclusive lease
-  sole_holder CHAR(32), -- that lease's attempt id, if the lock has nothing else
-  held_capacity BIGINT, -- the holders' number of permits, or 0 if they are readers or a writer
-  held_until BIGINT, -- when the lock may become free
-  has_waiters SMALLINT NOT NULL DEFAULT 0,
+  holder CHAR(32), -- the attempt that holds the lock exclusively
+  holder_token BIGINT, -- its fencing token
+  held_until BIGINT, -- when its lease expires
+  deadline BIGINT, -- when it must have stopped using the lock
+  provisional SMALLINT, -- 1 until it has confirmed a hand-off
+  client {text}, -- its process as JSON
+  holder_rows BIGINT NOT NULL DEFAULT 0, -- the number of the lock's rows in the next two tables
+  waiter_rows BIGINT NOT NULL DEFAULT 0,
   last_seq BIGINT NOT NULL DEFAULT 0, -- the highest seq of its waiters so far
-  handoffs {text}, -- provisional leases and the next waiters, for clients that poll
+  state {text}, -- its tombstones and its last resize as JSON, or NULL if there are none
+  resized_to BIGINT, -- the capacity of that resize
+  expires_at BIGINT NOT NULL, -- when the last record in the state expires
   CONSTRAINT {prefix}holder UNIQUE (name, holder_token)
+){engine};
+-- Readers and permit holders.
+CREATE TABLE IF NOT EXISTS {holders} (
+  holder CHAR(32) NOT NULL,
+  name {name} NOT NULL,
+  permits BIGINT NOT NULL, -- 0 for a reader
+  capacity BIGINT NOT NULL,
+  holder_token BIGINT NOT NULL,
+  held_until BIGINT NOT NULL,
+  deadline BIGINT NOT NULL,
+  provisional SMALLINT NOT NULL,
+  client {text} NOT NULL,
+  PRIMARY KEY (holder, name){holder_keys}
 ){engine};
 CREATE TABLE IF NOT EXISTS {waiters} (
   attempt CHAR(32) NOT NULL,
@@ -91,12 +112,17 @@ CREATE TABLE IF NOT EXISTS {waiters} (
   precedence BIGINT NOT NULL, -- the negated priority; readers sort last
   seq BIGINT NOT NULL, -- the order of arrival
   alive_until BIGINT NOT NULL,
+  permits BIGINT NOT NULL, -- 0 unless the lock is a semaphore
+  capacity BIGINT NOT NULL,
+  token_count BIGINT NOT NULL, -- how many fencing tokens its lease reserves
   handoff_ttl BIGINT NOT NULL, -- the microseconds in which it must confirm a hand-off
+  direct_ttl BIGINT, -- its ttl, if its own client may grant that without a confirmation
+  lock_delay BIGINT,
   backlog BIGINT NOT NULL, -- the callers that wait in its client without a row
-  channel BIGINT NOT NULL, -- where its client listens, or 0 if it polls
+  channel BIGINT NOT NULL, -- its client, which listens if this is odd
   owner CHAR(32),
-  state {text} NOT NULL, -- its request as JSON
-  PRIMARY KEY (attempt, name){inline_indexes}
+  client {text} NOT NULL,
+  PRIMARY KEY (attempt, name){waiter_keys}
 ){engine};
 {indexes}CREATE TABLE IF NOT EXISTS {values} (
   name {name} PRIMARY KEY,

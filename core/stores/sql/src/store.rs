@@ -1,10 +1,11 @@
-//! Implements [`QueueBackend`] with one transaction per request.
+//! Implements [`QueueBackend`] with a shortcut or a transaction per request.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::{join_all, try_join_all};
 use leasehold_engine::raw::memory::MemoryLockTable;
 use leasehold_engine::raw::queue::rules::{HandOff, Transaction};
 use leasehold_engine::raw::queue::{
@@ -14,22 +15,24 @@ use leasehold_engine::raw::runtime::Lanes;
 use leasehold_engine::raw::{
     AcquireRequest, BatchMode, BootTime, Env, InspectQuery, KvStore, LeaseRef, ReleaseResponse,
     RenewResponse, ResizeRequest, ResizeResponse, Timestamp, TransferRequest, WaitEdge,
-    WaitForGraph, log_failed_sweep,
+    WaitForGraph, isolate_failures, log_failed_sweep,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, Error, FaultTolerance, Finding, ForceReleaseOptions,
-    ForceReleaseResult, LockInfo, LockMode, Name, Owner, Result,
+    ForceReleaseResult, LockInfo, Name, Owner, Result,
 };
 
 use super::SqlUrl;
+use super::channel::is_listening;
 use super::connector::{Connector, Role};
 use super::database::{Database, Plan, Queues};
+use super::driver::{Failure, SqlError};
 use super::kv::Unwritten;
 use super::lock_row::LockRows;
 use super::merge::MAX_ACQUIRE_OVERRUN;
 use super::notify::Notifier;
-use super::pool::{Pool, Urgency};
-use super::statements::Table;
+use super::pool::Pool;
+use super::request::{Patience, Request, Urgency};
 
 /// A client deletes unused rows once in this many locks or entries that it requests.
 const SWEEP_INTERVAL: usize = 5000;
@@ -41,8 +44,7 @@ pub struct SqlStore {
     pub(super) db: Database,
     /// These connections are driven by the watchdog thread.
     renewals: Arc<Pool>,
-    /// The callers of one lock share a transaction, so that a hot or blocked lock does not occupy the
-    /// whole pool.
+    /// The callers of one lock share a request, so that a hot lock does not occupy the whole pool.
     acquires: Lanes<(Name, Urgency), AcquireRequest, AcquireResponse>,
     releases: Lanes<(Name, Option<Duration>), LeaseRef, ReleaseResponse>,
     pub(super) unwritten: Unwritten,
@@ -107,24 +109,21 @@ impl SqlStore {
     pub fn sweep(&self) -> impl Future<Output = Result<()>> + use<> {
         let statements = self.db.connector.sql.sweep();
         let pool = Arc::clone(&self.db.requests);
-        async move { pool.query(statements).await.map(drop) }
+        async move { Ok(pool.query(Request::new(statements)).await.map(drop)?) }
     }
 
     /// Drops the tables, for tests that must leave nothing behind.
     #[doc(hidden)]
     pub async fn drop_tables(&self) -> Result<()> {
-        let url = &self.db.connector.sql.url;
-        let statement = format!(
-            "DROP TABLE IF EXISTS {}",
-            ["locks", "waiters", "kv"].map(|it| url.table(it)).join(", ")
-        );
-        self.db.requests.query(statement).await.map(drop)
+        let drop_all =
+            format!("DROP TABLE IF EXISTS {}", self.db.connector.sql.tables().join(", "));
+        Ok(self.db.requests.query(Request::new(drop_all)).await.map(drop)?)
     }
 
     /// Returns whether PostgreSQL notifies this client. It subscribes when it first has to wait.
     #[must_use]
     pub fn is_listening(&self) -> bool {
-        self.db.notifier.channel() != 0
+        is_listening(self.db.notifier.address())
     }
 
     pub(super) fn sweep_occasionally(&self) {
@@ -163,72 +162,74 @@ impl SqlStore {
     ) -> Result<Vec<AcquireResponse>> {
         self.capabilities.ensure_supported(requests)?;
         requests.iter().for_each(|_| self.sweep_occasionally());
-        let ([request], BatchMode::Independent) = (requests, mode) else {
-            return self.db.acquire(requests.to_vec(), mode, Urgency::Normal).await;
-        };
+        let run = |patience| self.db.acquire(requests.to_vec(), mode, patience);
+        match (requests, mode) {
+            ([request], BatchMode::Independent) => Ok(vec![self.acquire_one(request).await?]),
+            (_, BatchMode::Atomic | BatchMode::Convert) => Ok(run(Patience::Full).await?),
+            (_, BatchMode::Independent) => match run(Patience::Brief).await {
+                Err(SqlError { failure: Failure::Blocked, .. }) => {
+                    try_join_all(requests.iter().map(|it| self.acquire_unless_blocked(it))).await
+                }
+                result => Ok(result?),
+            },
+        }
+    }
+
+    async fn acquire_one(&self, request: &AcquireRequest) -> Result<AcquireResponse> {
         let is_waiting = self.db.notifier.is_waiting(request.attempt_id);
         let db = self.db.clone();
         let urgency = if is_waiting { Urgency::High } else { Urgency::Normal };
-        let run = move |requests| {
-            let db = db.clone();
-            async move {
-                match urgency {
-                    Urgency::High => db.acquire(requests, mode, urgency).await,
-                    Urgency::Normal => db.acquire_new(requests).await,
-                }
-            }
-        };
+        let run = move |requests| db.clone().acquire_on_one_lock(requests, urgency);
         let lane = (request.name.clone(), urgency);
-        Ok(vec![self.acquires.submit(&self.db.connector.env, lane, request.clone(), run).await?])
+        self.acquires.submit(&self.db.connector.env, lane, request.clone(), run).await
     }
 
-    async fn renew_on(&self, pool: &Arc<Pool>, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
-        let plan =
-            Plan { queues: Queues::None, ..Plan::of(leases.iter().map(|it| (&it.name, None))) };
-        let leases = leases.to_vec();
-        let renew = move |locks: &mut _, at, _: &mut _| rules::renew_many(locks, &leases, at);
-        Ok(self.db.transact(pool, plan, renew).await?.value)
+    /// Runs one request of a batch that has found a row blocked. That lock counts as busy, so that the
+    /// others' grants are neither lost nor delayed.
+    async fn acquire_unless_blocked(&self, request: &AcquireRequest) -> Result<AcquireResponse> {
+        match self.db.acquire(vec![request.clone()], BatchMode::Independent, Patience::Brief).await
+        {
+            Err(SqlError { failure: Failure::Blocked, .. }) if request.wait.is_none() => {
+                Ok(AcquireResponse::Busy { holder: None })
+            }
+            result => Ok(result?.remove(0)),
+        }
     }
 
+    /// Releases several leases in one transaction, or separately if one of their rows is blocked.
     async fn release_batch(
         &self,
         leases: &[LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> Result<Vec<ReleaseResponse>> {
-        let was_waiting =
-            leases.iter().filter(|it| self.db.notifier.forget(it.attempt_id)).count() > 0;
-        let [lease] = leases else {
-            return release(self.db.clone(), leases.to_vec(), tombstone_ttl).await;
-        };
-        let LeaseRef { name, attempt_id, .. } = lease;
-        let mut resent = false;
-        match (was_waiting, lease.mode) {
-            _ if tombstone_ttl.is_some() => {}
-            (true, _) => {
-                let dequeue = self.db.connector.sql.dequeue(name, *attempt_id);
-                let dequeued = self.db.requests.update(Urgency::High, name, dequeue).await?;
-                if !dequeued.value.is_empty() {
-                    return Ok(vec![ReleaseResponse::Dequeued]);
-                }
-                resent = dequeued.resent;
-            }
-            (false, LockMode::Exclusive) if !self.db.notifier.has_waiters(name) => {
-                let released = self.db.release_if_sole(name, *attempt_id).await?;
-                if released.value {
-                    return Ok(vec![ReleaseResponse::Released]);
-                }
-                resent = released.resent;
-            }
-            (false, _) => {}
+        if let [lease] = leases {
+            return Ok(vec![self.release_one(lease, tombstone_ttl).await?]);
         }
+        leases.iter().for_each(|lease| _ = self.db.notifier.forget(lease.attempt_id));
+        match self.db.release_in_transaction(leases.to_vec(), tombstone_ttl, Patience::Brief).await
+        {
+            Err(SqlError { failure: Failure::Blocked, .. }) => {
+                let results = join_all(leases.iter().map(|it| self.release_one(it, tombstone_ttl)));
+                isolate_failures(
+                    &self.db.connector.env,
+                    leases,
+                    results.await,
+                    ReleaseResponse::Failed,
+                )
+            }
+            result => Ok(result?),
+        }
+    }
+
+    async fn release_one(
+        &self,
+        lease: &LeaseRef,
+        tombstone_ttl: Option<Duration>,
+    ) -> Result<ReleaseResponse> {
         let db = self.db.clone();
-        let run = move |leases| release(db.clone(), leases, tombstone_ttl);
-        let response = self
-            .releases
-            .submit(&self.db.connector.env, (name.clone(), tombstone_ttl), lease.clone(), run)
-            .await?;
-        // The first copy of the request may have released the lease.
-        Ok(vec![if resent { ReleaseResponse::Released } else { response }])
+        let run = move |leases| db.clone().release_on_one_lock(leases, tombstone_ttl);
+        let lane = (lease.name.clone(), tombstone_ttl);
+        self.releases.submit(&self.db.connector.env, lane, lease.clone(), run).await
     }
 
     async fn list(
@@ -239,15 +240,15 @@ impl SqlStore {
     ) -> Result<Vec<LockInfo>> {
         let mut locks = Vec::new();
         while locks.len() < limit {
-            let page =
-                self.db.connector.sql.list_rows(Table::Locks, prefix, after.as_ref(), LIST_PAGE);
+            let page = self.db.connector.sql.list_locks(prefix, after.as_ref(), LIST_PAGE);
             let (LockRows(rows), at) = self.db.read(page).await?;
             after = rows.keys().nth(LIST_PAGE - 1).cloned();
-            let (awaited, others): (Vec<_>, Vec<_>) =
-                rows.values().partition(|it| it.stored.has_waiters);
-            locks.extend(others.iter().map(|row| row.snapshot(at.now)));
-            if !awaited.is_empty() {
-                let names = awaited.iter().map(|row| row.stored.name.clone()).collect();
+            let (simple, others): (Vec<_>, Vec<_>) = rows
+                .iter()
+                .partition(|(_, row)| row.stored.holder_rows + row.stored.waiter_rows == 0);
+            locks.extend(simple.iter().map(|(_, row)| row.snapshot(at.now)));
+            if !others.is_empty() {
+                let names = others.iter().map(|(name, _)| (*name).clone()).collect();
                 locks.extend(self.db.snapshots(&names).await?);
             }
             locks.retain(LockInfo::is_in_use);
@@ -259,20 +260,6 @@ impl SqlStore {
         locks.truncate(limit);
         Ok(locks)
     }
-}
-
-/// Releases leases and waiters in a transaction.
-async fn release(
-    db: Database,
-    leases: Vec<LeaseRef>,
-    tombstone_ttl: Option<Duration>,
-) -> Result<Vec<ReleaseResponse>> {
-    let attempts = leases.iter().map(|lease| (&lease.name, Some(lease.attempt_id)));
-    let plan = Plan { must_be_durable: |_| false, ..Plan::of(attempts) };
-    let release = move |locks: &mut _, at, handoffs: &mut _| {
-        rules::release_many(locks, &leases, tombstone_ttl, at, handoffs)
-    };
-    Ok(db.transact(&db.requests, plan, release).await?.value)
 }
 
 impl QueueBackend for SqlStore {
@@ -299,12 +286,17 @@ impl QueueBackend for SqlStore {
         Box::pin(self.db.heartbeat(heartbeats))
     }
 
+    /// Only the waiters of the releasing client are granted directly.
+    fn sees_delivery(&self) -> bool {
+        true
+    }
+
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         Box::pin(async move {
-            match self.renew_on(&self.renewals, leases).await {
+            match self.db.renew(&self.renewals, leases).await {
                 // A server that accepts no new connections may still serve the existing ones.
                 Err(_) if self.db.requests.has_connection() => {
-                    self.renew_on(&self.db.requests, leases).await
+                    self.db.renew(&self.db.requests, leases).await
                 }
                 result => result,
             }
@@ -388,8 +380,7 @@ impl QueueBackend for SqlStore {
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        let ping = self.db.connector.sql.ping();
-        Box::pin(async { self.db.requests.read(Urgency::High, ping).await.map(drop) })
+        Box::pin(async { self.db.requests.ping(&self.db.connector.sql.tables()).await })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {

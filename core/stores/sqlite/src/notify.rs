@@ -222,5 +222,6 @@ fn parse_hand_off(message: &[u8]) -> Option<HandOffNotice> {
         attempt_id: AttemptId::from_bytes(std::array::from_fn(|index| message[1 + index])),
         fencing_token: u64::from_le_bytes(std::array::from_fn(|index| message[17 + index])),
         provisional: message[25] != 0,
+        not_before: None,
     })
 }

@@ -46,7 +46,7 @@ pub(super) fn create_user(server: &SqlServer, user: &str) {
 pub(super) fn migrate(server: &SqlServer, prefix: &str, user: &str) {
     let mut admin = server.connect();
     admin.run(&parse(&format!("{}?table_prefix={prefix}", server.url())).create_tables_sql());
-    for table in ["locks", "waiters", "kv"] {
+    for table in ["locks", "holders", "waiters", "kv"] {
         let role = role(server, user);
         admin.run(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {prefix}{table} TO {role}"));
     }

@@ -37,7 +37,8 @@ fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> St
     let schema = if server.kind() == SqlKind::Postgres { "\"public\"." } else { "" };
     let assert_app = |expected: &[&str]| assert_findings(&app, &[expected, skipped].concat());
     let missing = |severity| {
-        ["locks", "waiters", "kv"].map(|it| format!("{severity} MISSING_SCHEMA: leasehold_{it}"))
+        ["locks", "holders", "waiters", "kv"]
+            .map(|it| format!("{severity} MISSING_SCHEMA: leasehold_{it}"))
     };
     assert_findings(&url, &missing("info").each_ref().map(String::as_str));
     // The tables are still missing, although the first user may create them.
@@ -45,7 +46,9 @@ fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> St
 
     block_on(parse(&url).create_tables()).expect("the tables are created");
     admin.run(&format!("GRANT SELECT, UPDATE ON leasehold_locks TO {role}"));
-    admin.run(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON leasehold_waiters TO {role}"));
+    for table in ["leasehold_holders", "leasehold_waiters"] {
+        admin.run(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {role}"));
+    }
     admin.run(&format!("GRANT SELECT, INSERT, DELETE ON leasehold_kv TO {role}"));
     assert_app(&[
         &format!(
@@ -72,7 +75,7 @@ fn postgres(server: &SqlServer) {
     server.connect().run("CREATE USER app PASSWORD 'canary'");
     let app = schema_and_privileges(server, "app", &[]);
     let absent = format!("{}?schema=absent", server.url());
-    assert_findings(&absent, &["error MISSING_SCHEMA: absent"; 3]);
+    assert_findings(&absent, &["error MISSING_SCHEMA: absent"; 4]);
 
     let unsynced = format!("{app}?options=-csynchronous_commit%3Doff");
     assert_findings(&unsynced, &["warning NOT_DURABLE: synchronous_commit is off"]);

@@ -1,31 +1,22 @@
-//! What long queues, blocked rows and bursts cost, and the shortcuts that avoid a transaction.
+//! What long queues and bursts cost.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use leasehold::{ForceReleaseOptions, Lease, LockInfo, ReleaseStatus, block_on};
-use leasehold_testkit::contract::SqlHarness;
+use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Deployment;
-use leasehold_testkit::model::{
-    ModeMix, Op, RulesSut, StoreSut, SystemUnderTest, histories, run_history,
-};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy};
 use leasehold_testkit::server::{SqlKind, SqlServer};
-use leasehold_testkit::{cases, property, scaled};
 
 use super::Case;
 use super::connecting::{create_user, migrate, url};
-use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, await_waiters, connect, eventually};
+use crate::support::{TIMEOUT, TTL, acquire, await_waiters, connect, eventually};
 
 pub(super) const CASES: &[Case] = cases![
-    shortcuts_satisfy_the_specification,
     hand_off_costs_the_same_at_any_queue_length,
-    waiters_do_not_hold_the_row_for_a_round_trip,
-    blocked_lock_does_not_delay_others,
-    multi_locks_with_a_blocked_lock_do_not_delay_others,
     exhausted_limiter_denies_without_locking_its_row,
-    blocked_limiter_does_not_fail_open,
     damaged_row_does_not_fail_other_releases,
     burst_on_a_limiter_shares_transactions,
     burst_of_names_shares_statements_but_not_a_blocked_row,
@@ -36,32 +27,6 @@ pub(super) const CASES: &[Case] = cases![
 fn bytes(proxy: &Proxy) -> u64 {
     let stats = proxy.stats();
     stats.to_server.received + stats.to_client.received
-}
-
-/// A database has one clock, which counts microseconds. It cannot see whether a notification is
-/// delivered.
-fn for_a_database(mut op: Op) -> Option<Op> {
-    match &mut op {
-        Op::StepWallClock(_) => return None,
-        Op::Advance(duration) => *duration = Duration::from_micros(duration.as_micros() as u64),
-        Op::Acquire(requests, _) => {
-            let waits = requests.iter_mut().flat_map(|request| &mut request.wait);
-            waits.for_each(|wait| wait.direct_handoff = false);
-        }
-        _ => {}
-    }
-    Some(op)
-}
-
-fn shortcuts_satisfy_the_specification(server: &SqlServer) {
-    for mix in [ModeMix::Exclusive, ModeMix::ReadWrite, ModeMix::Permits, ModeMix::All] {
-        property(scaled(5, 500) as u32, &histories(mix, 30..80), |history: &Vec<Op>| {
-            let history: Vec<_> = history.iter().cloned().filter_map(for_a_database).collect();
-            let harness = SqlHarness::new(server);
-            run_history(&mut StoreSut::new(&harness, RulesSut::default().timestamp()), &history)
-                .map(drop)
-        });
-    }
 }
 
 fn hand_off_costs_the_same_at_any_queue_length(server: &SqlServer) {
@@ -86,67 +51,6 @@ fn hand_off_costs_the_same_at_any_queue_length(server: &SqlServer) {
         })
     });
     assert!(long < short + short / 2, "{long} bytes with 400 waiters, and {short} with 20");
-}
-
-/// Only a transaction that runs the state machine reads the head of the queue, with `UNION ALL`.
-fn waiters_do_not_hold_the_row_for_a_round_trip(server: &SqlServer) {
-    let query = "?table_prefix=short_&sslmode=disable";
-    let (url, proxies) = server.behind_proxies();
-    let [waiter, holder] = [url, server.url()].map(|url| connect(&format!("{url}{query}")));
-    let _lease = acquire(&holder, "x", TTL);
-    let transactions = proxies[0].add_trigger(Direction::ToServer, "UNION ALL", Action::Count, 1);
-    // A try, and a wait with two heartbeats that then leaves the queue.
-    assert!(block_on(waiter.lock("x").try_acquire()).expect("a response").is_none());
-    waiter.lock("x").wait(leasehold::raw::limits::WAITER_TTL).acquire_blocking().expect_err("busy");
-    await_waiters(&holder, "x", 0);
-    assert_eq!(proxies[0].stats().fired(transactions), 0);
-}
-
-fn blocked_lock_does_not_delay_others(server: &SqlServer) {
-    let url = format!("{}?table_prefix=blocked_", server.url());
-    let (client, mut user) = (connect(&url), server.connect());
-    block_on(acquire(&client, "stuck", TTL).release());
-    user.run("BEGIN; SELECT 1 FROM blocked_locks WHERE name = 'stuck' FOR UPDATE");
-    let stuck = (0..20).map(|_| async {
-        client.lock("stuck").wait(TIMEOUT).await.expect("granted").release().await
-    });
-    let free = async {
-        for index in 0..10 {
-            client
-                .lock(format!("free {index}"))
-                .wait(SHORT_TTL)
-                .await
-                .expect("granted")
-                .release()
-                .await;
-        }
-        user.run("COMMIT");
-    };
-    block_on(futures_util::future::join(join_all(stuck), free));
-}
-
-fn multi_locks_with_a_blocked_lock_do_not_delay_others(server: &SqlServer) {
-    let (url, proxies) = server.behind_proxies();
-    let (client, mut user) =
-        (connect(&format!("{url}?table_prefix=turns_&sslmode=disable")), server.connect());
-    block_on(acquire(&client, "stuck", TTL).release());
-    user.run("BEGIN; SELECT 1 FROM turns_locks WHERE name = 'stuck' FOR UPDATE");
-    // Names are sent in hexadecimal.
-    let sent = proxies[0].add_trigger(Direction::ToServer, "737475636b", Action::Count, 1);
-    let stuck = (0..20).map(async |index| {
-        let locks = [client.lock("stuck"), client.lock(format!("with {index}"))];
-        client.multi_lock(locks).wait(TIMEOUT).acquire().await.expect("granted").release().await
-    });
-    std::thread::scope(|scope| {
-        scope.spawn(|| block_on(join_all(stuck)));
-        proxies[0].wait_for(|stats| stats.fired(sent) == 1);
-        let cycle = async |index| {
-            client.lock(format!("free {index}")).wait(SHORT_TTL).await.map(drop).is_ok()
-        };
-        let granted = (0..10).all(|index| block_on(cycle(index)));
-        user.run("COMMIT");
-        assert!(granted);
-    });
 }
 
 fn exhausted_limiter_denies_without_locking_its_row(server: &SqlServer) {
@@ -247,16 +151,6 @@ fn requests_share_the_connections_that_the_server_allows(server: &SqlServer) {
         lease.release().await
     };
     block_on(join_all((0..30).map(cycle)));
-}
-
-fn blocked_limiter_does_not_fail_open(server: &SqlServer) {
-    let client = connect(&format!("{}?table_prefix=fail_open_", server.url()));
-    let limiter = client.rate_limiter("login", 3, TIMEOUT).fail_open(true);
-    assert!(block_on(limiter.try_acquire(1)).expect("a decision").allowed);
-    let mut admin = server.connect();
-    admin.run("BEGIN; SELECT 1 FROM fail_open_kv FOR UPDATE");
-    let error = block_on(limiter.acquire(1, Some(Duration::ZERO))).expect_err("the row is locked");
-    assert_eq!(error.kind(), leasehold::ErrorKind::StoreUnavailable, "{error}");
 }
 
 /// The leases of a batch share a transaction, which one unreadable row fails.

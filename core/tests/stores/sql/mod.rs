@@ -1,11 +1,14 @@
 //! PostgreSQL, MariaDB and MySQL. The contract suite covers the lock protocol on each.
 
+mod blocked;
 mod connecting;
+mod costs;
 mod deposed;
 mod doctor;
 mod failover;
 mod libpq;
 mod load;
+mod model;
 mod neighbour;
 mod pooler;
 mod search_path;
@@ -24,11 +27,19 @@ pub(crate) fn tests() -> Vec<Test> {
     for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
         let server = Shared::new(kind.name(), move || SqlServer::start_with_tls(kind));
         tests.push(shedlock::test(kind, server.clone()));
-        let mut cases =
-            [connecting::CASES, transactions::CASES, load::CASES, neighbour::CASES].concat();
+        let mut cases = [
+            connecting::CASES,
+            transactions::CASES,
+            blocked::CASES,
+            costs::CASES,
+            load::CASES,
+            model::CASES,
+            neighbour::CASES,
+        ]
+        .concat();
         if kind == SqlKind::Postgres {
             cases.extend(search_path::CASES.iter().chain(libpq::CASES));
-            tests.push(pooler::test(server.clone()));
+            tests.extend(pooler::tests(&server));
         }
         tests.extend(suite::tests(Tier::Rest, kind.name(), &cases, move |case| server.run(case)));
     }

@@ -35,7 +35,8 @@ fn roles_with_their_own_schemas_share_the_tables(server: &SqlServer) {
     admin.run(&format!("SET search_path = web; {}", parse(&web).create_tables_sql()));
     assert_eq!(acquire_error(&web, "schema=").kind(), ErrorKind::StoreFailed);
     admin.run(
-        "GRANT ALL ON public.roles_locks, public.roles_waiters, public.roles_kv TO web, worker",
+        "GRANT ALL ON public.roles_locks, public.roles_holders, public.roles_waiters, public.roles_kv \
+         TO web, worker",
     );
     let lease = acquire(&connect(&web), "x", TTL);
     assert!(is_busy(&connect(&worker), "x"));

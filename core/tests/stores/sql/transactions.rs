@@ -41,8 +41,6 @@ fn check_in_a_transaction_delays_the_next_holder(server: &SqlServer) {
     assert!(user.has_row(&check, "x", successor.fencing_token().unwrap()));
 }
 
-/// The test starts the renewal itself. The watchdog's could come before the trigger is set, or not
-/// at all if a loaded machine lets the short lease expire first.
 fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServer) {
     let query = "?table_prefix=stalled_&sslmode=disable";
     let other = connect(&format!("{}{query}", server.url()));
@@ -50,10 +48,10 @@ fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServe
     let (url, proxies) = server.behind_proxies();
     let lock = connect(&format!("{url}{query}")).lock("x").ttl(TTL).renew(false);
     let lease = lock.acquire_blocking().expect("granted");
-    // The first half of a renewal locks the row, and the second half never arrives.
+    // The first half of a transfer locks the row, and the second half never arrives.
     let trigger = proxies[0].add_trigger(Direction::ToServer, "; COMMIT", Action::BlackHole, 1);
     std::thread::scope(|scope| {
-        scope.spawn(|| block_on(lease.extend(TTL)));
+        scope.spawn(|| block_on(lease.detach()));
         proxies[0].wait_for(|stats| stats.fired(trigger) == 1);
         proxies[0].refuse_connections();
         proxies[0].set_all(leasehold_testkit::proxy::Fault::BlackHole);
@@ -64,22 +62,26 @@ fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServe
 
 fn client_that_stops_reading_a_response_does_not_block_the_lock(server: &SqlServer) {
     let url = format!("{}?table_prefix=unread_&sslmode=disable", server.url());
+    let _reader = connect(&url).rwlock("x").read().renew(false).acquire_blocking().expect("free");
     let mut admin = server.connect();
+    // An expired reader needs a transaction, and its padded row does not fit into the sockets' buffers.
+    admin.run("UPDATE unread_holders SET held_until = 0");
+    admin.run("BEGIN; UPDATE unread_holders SET client = CONCAT(client, REPEAT(' ', 12000000))");
     let mut command = Command::new(binary("leasehold-testkit", "holder"));
     let holder = Process::start(command.args([&url, "x", "6000"]));
-    holder.wait_for("granted");
-    // The padded row does not fit into the sockets' buffers.
-    admin.run("BEGIN; UPDATE unread_locks SET state = CONCAT(state, REPEAT(' ', 12000000))");
     let requests = match server.kind() {
-        SqlKind::Postgres => "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query",
-        _ => "SELECT id FROM information_schema.processlist WHERE info",
+        SqlKind::Postgres => {
+            "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'BEGIN%unread_locks%'"
+        }
+        _ => {
+            "SELECT id FROM information_schema.processlist WHERE info LIKE 'SELECT _holder_,%unread%'"
+        }
     };
-    let requests = format!("{requests} LIKE '%unread\\_locks%'");
     let mut observer = server.connect();
-    eventually("a renewal waits for the row", || !observer.run(&requests).is_empty());
+    eventually("the transaction waits for the row", || !observer.run(requests).is_empty());
     holder.pause();
     admin.run("COMMIT");
-    eventually("the server ends the request", || observer.run(&requests).is_empty());
+    eventually("the server ends the request", || observer.run(requests).is_empty());
 }
 
 fn unused_rows_are_deleted_without_reusing_tokens(server: &SqlServer) {

@@ -134,11 +134,14 @@ fn long_run_of_dead_waiters_is_skipped(fixture: &mut Fixture<'_>) {
 
 fn direct_hand_off_grants_the_full_ttl(fixture: &mut Fixture<'_>) {
     let (holder, []) = queue_behind_holder(fixture, "x");
-    let is_direct = fixture.harness().store(ClientId::Second).sees_delivery();
+    // A store that cannot see dead waiters knows only that the releasing client is alive.
+    let sees_others = fixture.harness().store(ClientId::First).capabilities().skips_dead_waiters;
+    let client = if sees_others { ClientId::Second } else { ClientId::First };
+    let is_direct = fixture.harness().store(client).sees_delivery();
     let waiter = with_options(fixture.waiter("x"), |wait| wait.direct_handoff = is_direct);
-    fixture.enqueue_from(ClientId::Second, &waiter);
+    fixture.enqueue_from(client, &waiter);
     fixture.release(&holder);
-    let notice = fixture.listener(ClientId::Second).wait_for_grants(1).remove(0);
+    let notice = fixture.listener(client).wait_for_grants(1).remove(0);
     let lease = fixture.inspect("x").holder.expect("the lock was handed off");
     assert_eq!((notice.provisional, lease.provisional), (!is_direct, !is_direct));
     let expected = if is_direct { TTL + LOCK_DELAY } else { HANDOFF_TTL };

@@ -48,7 +48,7 @@ impl SqlHarness {
         let mut admin = server.connect();
         admin.run(&url.create_tables_sql());
         admin.run(&format!(
-            "CREATE TABLE {prefix}clock (us BIGINT); INSERT INTO {prefix}clock VALUES ({START_WALL_US})"
+            "CREATE TABLE {prefix}clock (us BIGINT PRIMARY KEY); INSERT INTO {prefix}clock VALUES ({START_WALL_US})"
         ));
         let clock = &*format!("(SELECT us FROM {prefix}clock)").leak();
         Self { clients: open(&url, clock), url, prefix, clock, admin: Mutex::new(admin) }
@@ -124,14 +124,17 @@ impl StoreHarness for SqlHarness {
     /// Expired rows and key-value entries are not counted, because they are retained for an hour.
     fn record_count(&self) -> Option<usize> {
         let (prefix, now) = (&self.prefix, self.clock);
-        let states = self.run(&format!("SELECT state FROM {prefix}locks WHERE expires_at > {now}"));
-        let count = |state: &String| {
+        let states = self.run(&format!(
+            "SELECT state FROM {prefix}locks WHERE expires_at > {now} AND state IS NOT NULL"
+        ));
+        let tombstones = |state: &String| {
             let state: serde_json::Value = serde_json::from_str(state).expect("JSON");
-            let lists = ["leases", "tombstones"].map(|list| state[list].as_array());
-            lists.into_iter().map(|list| list.expect("a list").len()).sum::<usize>()
+            state["tombstones"].as_array().expect("a list").len()
         };
-        let waiters =
-            self.run(&format!("SELECT attempt FROM {prefix}waiters WHERE alive_until > {now}"));
-        Some(states.iter().map(count).sum::<usize>() + waiters.len())
+        let live = [("locks", "held_until"), ("holders", "held_until"), ("waiters", "alive_until")]
+            .map(|(table, end)| {
+                self.run(&format!("SELECT 1 FROM {prefix}{table} WHERE {end} > {now}"))
+            });
+        Some(states.iter().map(tombstones).sum::<usize>() + live.concat().len())
     }
 }

@@ -40,8 +40,11 @@ pub trait QueueBackend: Send + Sync {
         Box::pin(std::future::ready(Ok(heartbeats.iter().map(unsupported).collect())))
     }
 
-    /// Returns whether a hand-off sees that its notification reaches a live client, and is as
+    /// Returns whether a hand-off can see that its notification reaches a live client, and is as
     /// durable as any other grant. Only then may it grant the full ttl.
+    ///
+    /// If a request can still find a waiter in the queue after its lease has begun, the notice must say
+    /// [when that was at the earliest](HandOffNotice::not_before).
     fn sees_delivery(&self) -> bool {
         false
     }
@@ -223,6 +226,8 @@ pub struct HandOffNotice {
     pub fencing_token: u64,
     /// Whether the lease must be confirmed. Otherwise it has its full ttl.
     pub provisional: bool,
+    /// When the request that made the hand-off was sent, if this client sent it. The lease began later.
+    pub not_before: Option<BootTime>,
 }
 
 impl HandOffNotice {
@@ -231,6 +236,6 @@ impl HandOffNotice {
     #[must_use]
     pub fn of(handoff: &HandOff) -> Self {
         let &HandOff { attempt_id, fencing_token, provisional, .. } = handoff;
-        Self { attempt_id, fencing_token, provisional }
+        Self { attempt_id, fencing_token, provisional, not_before: None }
     }
 }

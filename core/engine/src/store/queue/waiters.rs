@@ -76,7 +76,7 @@ impl Waiter {
     fn notify(self, notice: &HandOffNotice, now: BootTime) {
         let ttl = self.request.ttl;
         let is_recent = |sent: &BootTime| now.since(*sent) <= ttl / MAX_AGE_DIVISOR;
-        let outcome = match self.queued_at.filter(is_recent) {
+        let outcome = match notice.not_before.or(self.queued_at).filter(is_recent) {
             Some(sent) if self.trusts_notice && !notice.provisional => {
                 let token = Some(notice.fencing_token).filter(|token| *token > 0);
                 WaitOutcome::Granted(Grant::new(token, now, lease_deadline(sent, ttl)))

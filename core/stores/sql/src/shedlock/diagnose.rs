@@ -2,8 +2,9 @@
 
 use leasehold_engine::{Finding, Result, Severity};
 
+use crate::columns::{number, unexpected_row};
 use crate::driver::{Connection, Row};
-use crate::statements::{Statements, number, unexpected_row};
+use crate::statements::Statements;
 
 const SECONDS_PER_MONTH: u64 = 30 * 24 * 3600;
 
@@ -53,7 +54,7 @@ fn column_sql(sql: &Statements, table: &str) -> String {
         format!(
             "format('%I.%I', table_schema, table_name) IN (SELECT format('%I.%I', nspname, relname) \
          FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass({}))",
-            sql.text(Some(table))
+            sql.literals().of(table.to_owned())
         )
     } else {
         format!("table_schema = DATABASE() AND table_name = '{table}'")

@@ -10,8 +10,8 @@ use leasehold_engine::raw::sys::wall_time;
 use leasehold_engine::raw::{AttemptId, CurrentHolder};
 use leasehold_engine::{ClientInfo, HolderInfo, LockInfo, Name, Result};
 
+use crate::columns::{number, unexpected_row};
 use crate::driver::Row;
-use crate::statements::{number, unexpected_row};
 
 /// Precedes the attempt id in `locked_by`.
 pub(super) const MARKER: &str = " leasehold:";

@@ -8,6 +8,7 @@ use leasehold_engine::Name;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, LeaseRef, TransferRequest};
 
 use super::row::{MARKER, locked_by};
+use crate::script::{Script, Statement};
 use crate::statements::Statements;
 
 pub(super) struct ShedLockStatements<'a> {
@@ -17,7 +18,7 @@ pub(super) struct ShedLockStatements<'a> {
 
 impl ShedLockStatements<'_> {
     /// Takes the lock if it is free. A repeated request extends its own lease.
-    pub(super) fn acquire(&self, request: &AcquireRequest) -> String {
+    pub(super) fn acquire(&self, request: &AcquireRequest) -> Script {
         let table = self.table;
         let now = self.now();
         let name = self.text(request.name.as_str());
@@ -40,27 +41,27 @@ impl ShedLockStatements<'_> {
         self.transaction(insert, &request.name, &set, &condition)
     }
 
-    pub(super) fn renew(&self, lease: &LeaseRef) -> String {
+    pub(super) fn renew(&self, lease: &LeaseRef) -> Script {
         // A ttl of zero only checks the lease.
         if lease.ttl.is_zero() {
-            return self.read(&lease.name);
+            return self.read(&lease.name).into();
         }
         let until = self.after(lease.ttl + lease.lock_delay);
         let set = format!("lock_until = GREATEST(lock_until, {until})");
         self.update_held(&lease.name, &set, &written_by(lease.attempt_id))
     }
 
-    pub(super) fn release(&self, lease: &LeaseRef) -> String {
+    pub(super) fn release(&self, lease: &LeaseRef) -> Script {
         self.free(&lease.name, &written_by(lease.attempt_id))
     }
 
-    pub(super) fn force_release(&self, name: &Name, foreign: bool) -> String {
+    pub(super) fn force_release(&self, name: &Name, foreign: bool) -> Script {
         let own = format!("locked_by LIKE '%{MARKER}%'");
         self.free(name, if foreign { "true" } else { &own })
     }
 
     /// Moves a lease, which may shorten it. A repeated request can only extend it.
-    pub(super) fn transfer(&self, request: &TransferRequest) -> String {
+    pub(super) fn transfer(&self, request: &TransferRequest) -> Script {
         let TransferRequest { from, to, resumer } = request;
         let holder = match resumer {
             Some(client) => self.text(&locked_by(client, to.attempt_id)),
@@ -86,13 +87,9 @@ impl ShedLockStatements<'_> {
         self.select(&format!("lock_until > {}", self.now()))
     }
 
-    pub(super) fn ping(&self) -> String {
-        self.select("false")
-    }
-
     /// Also erases the attempt id. Otherwise a renewal that read the clock before the release could
     /// revive the lease.
-    fn free(&self, name: &Name, condition: &str) -> String {
+    fn free(&self, name: &Name, condition: &str) -> Script {
         let set = format!(
             "lock_until = {}, locked_by = REPLACE(locked_by, '{MARKER}', ' released:')",
             self.now()
@@ -101,16 +98,18 @@ impl ShedLockStatements<'_> {
     }
 
     /// Updates the row if the lock is held. Returns the row before and after, if it exists.
-    fn update_held(&self, name: &Name, set: &str, condition: &str) -> String {
+    fn update_held(&self, name: &Name, set: &str, condition: &str) -> Script {
         let condition = format!("lock_until > {} AND ({condition})", self.now());
         self.transaction(format!("{} FOR UPDATE", self.read(name)), name, set, &condition)
     }
 
-    fn transaction(&self, lock_row: String, name: &Name, set: &str, condition: &str) -> String {
+    fn transaction(&self, lock_row: String, name: &Name, set: &str, condition: &str) -> Script {
         let table = self.table;
         let key = self.text(name.as_str());
         let update = format!("UPDATE {table} SET {set} WHERE name = {key} AND ({condition})");
-        format!("{}; {}", self.sql.begin(), self.sql.end(&[lock_row, update, self.read(name)]))
+        let limit = self.sql.awaiting(table, |_| format!("name = {key}"));
+        let statements = [lock_row, update, self.read(name)].map(Statement::Text);
+        self.sql.transaction([limit].into_iter().chain(statements))
     }
 
     fn select(&self, condition: &str) -> String {
@@ -152,7 +151,7 @@ impl ShedLockStatements<'_> {
     /// Returns a literal that is compared by the column's collation, like ShedLock's parameters.
     fn text(&self, text: &str) -> String {
         let charset = if self.sql.postgres { "" } else { "_utf8mb4 " };
-        format!("{charset}{}", self.sql.text(Some(text)))
+        format!("{charset}{}", self.sql.literals().of(text.to_owned()))
     }
 }
 

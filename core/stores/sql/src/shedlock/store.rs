@@ -18,11 +18,14 @@ use leasehold_engine::{
 use super::row::ShedLockRow;
 use super::statements::ShedLockStatements;
 use super::table::{lookup_sql, only_candidate};
+use crate::columns::unexpected_row;
 use crate::connector::{Connector, Role};
 use crate::diagnose::diagnose;
 use crate::driver::Row;
-use crate::pool::{Pool, Urgency};
-use crate::statements::unexpected_row;
+use crate::pool::Pool;
+use crate::renew::renew_separately;
+use crate::request::{Request, Urgency};
+use crate::script::Script;
 use crate::store::FAULT_TOLERANCE;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -35,8 +38,8 @@ pub(crate) struct ShedLockStore {
     /// These connections are driven by the watchdog thread.
     renewals: Arc<Pool>,
     /// The table has no tombstones, so a cancelled attempt's release must not overtake its request.
-    /// This also keeps the pollers of a blocked row from occupying the whole pool.
-    acquires: Lanes<Name, Option<String>, Vec<Row>>,
+    /// This also leaves a blocked row with one request for all its pollers.
+    acquires: Lanes<Name, Option<Script>, Vec<Row>>,
     capabilities: Capabilities,
     /// The table's qualified name, once a lookup has found it.
     found_table: OnceLock<String>,
@@ -76,8 +79,8 @@ impl ShedLockStore {
         self.sql_on(&self.requests).await
     }
 
-    async fn query(&self, sql: String) -> Result<Vec<ShedLockRow>> {
-        ShedLockRow::parse_all(self.requests.query(sql).await?.value)
+    async fn query(&self, script: Script) -> Result<Vec<ShedLockRow>> {
+        ShedLockRow::parse_all(self.requests.query(Request::new(script)).await?.value)
     }
 
     async fn read(&self, sql: String) -> Result<Vec<ShedLockRow>> {
@@ -85,15 +88,15 @@ impl ShedLockStore {
     }
 
     /// Runs `statements`, if there are any, after this client's earlier acquires of `name`.
-    async fn in_turn(&self, name: &Name, statements: Option<String>) -> Result<Vec<Row>> {
+    async fn in_turn(&self, name: &Name, statements: Option<Script>) -> Result<Vec<Row>> {
         let pool = Arc::clone(&self.requests);
-        let run = move |batch: Vec<Option<String>>| {
+        let run = move |batch: Vec<Option<Script>>| {
             let pool = Arc::clone(&pool);
             async move {
                 let mut results = Vec::new();
                 for statements in batch {
                     results.push(match statements {
-                        Some(statements) => pool.query(statements).await?.value,
+                        Some(statements) => pool.query(Request::new(statements)).await?.value,
                         None => Vec::new(),
                     });
                 }
@@ -122,8 +125,10 @@ impl ShedLockStore {
     }
 
     async fn renew_one(&self, lease: &LeaseRef) -> Result<RenewResponse> {
-        let renew =
-            async { self.renewals.query(self.sql_on(&self.renewals).await?.renew(lease)).await };
+        let renew = async {
+            let script = self.sql_on(&self.renewals).await?.renew(lease);
+            self.renewals.query(Request::urgent(script)).await
+        };
         let rows = match renew.await {
             // A server that accepts no new connections may still serve the existing ones.
             Err(_) if self.requests.has_connection() => {
@@ -148,7 +153,7 @@ impl ShedLockStore {
             self.in_turn(&lease.name, None).await?;
         }
         let response =
-            self.requests.query_as(Urgency::High, self.sql().await?.release(lease)).await?;
+            self.requests.query(Request::urgent(self.sql().await?.release(lease))).await?;
         let rows = ShedLockRow::parse_all(response.value)?;
         let held = rows.first().is_some_and(|before| before.is_held_by(lease.attempt_id));
         // The first copy of the request may have released the lease.
@@ -210,8 +215,10 @@ impl QueueBackend for ShedLockStore {
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         Box::pin(async move {
-            let results = join_all(leases.iter().map(|lease| self.renew_one(lease))).await;
-            isolate_failures(&self.connector.env, leases, results, RenewResponse::Failed)
+            let env = &self.connector.env;
+            let leases_left = Vec::from_iter(leases);
+            let results = renew_separately(env, &leases_left, None, |it| self.renew_one(it)).await;
+            isolate_failures(env, leases, results, RenewResponse::Failed)
         })
     }
 
@@ -282,7 +289,7 @@ impl QueueBackend for ShedLockStore {
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async { self.read(self.sql().await?.ping()).await.map(drop) })
+        Box::pin(async { self.requests.ping(&[self.sql().await?.table]).await })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {

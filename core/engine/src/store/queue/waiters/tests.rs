@@ -10,7 +10,7 @@ use crate::store::memory::MemoryStore;
 const TTL: Duration = Duration::from_secs(10);
 const WAITER: AttemptId = AttemptId::from_bytes([2; 16]);
 const NOTICE: HandOffNotice =
-    HandOffNotice { attempt_id: WAITER, fencing_token: 7, provisional: false };
+    HandOffNotice { attempt_id: WAITER, fencing_token: 7, provisional: false, not_before: None };
 
 fn registry() -> Arc<WaiterRegistry> {
     let env = default_env().unwrap();

@@ -9,7 +9,7 @@ use leasehold_engine::raw::runtime::Backoff;
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{Error, ErrorKind, Result};
 
-use super::connector::Role;
+use crate::connector::Role;
 
 const MIN_DELAY: Duration = Duration::from_millis(50);
 /// The longest delay after a rejected password or certificate.

@@ -1,0 +1,143 @@
+//! Starts and ends transactions, and limits how long they wait for rows.
+//!
+//! A pooler gives our connections to the application, so PostgreSQL's settings are changed only with
+//! `SET LOCAL`.
+
+use super::Statements;
+use crate::script::{Script, Statement, Values};
+
+/// The server ends a transaction if its client is silent for a second, so that a paused or partitioned
+/// client cannot keep a row locked. On MySQL, a transaction also stays open after a failed statement.
+const MYSQL_BEGIN: &str = "SET SESSION wait_timeout = 1; START TRANSACTION";
+const MYSQL_COMMIT: &str = "COMMIT; SET SESSION wait_timeout = DEFAULT";
+const MYSQL_ROLLBACK: &str = "ROLLBACK; SET SESSION wait_timeout = DEFAULT";
+
+/// PostgreSQL's timeout for each `RowWait`. MySQL's equivalent of the first is a session setting.
+const LOCK_TIMEOUTS: [&str; 3] = [
+    "SET LOCAL lock_timeout = '2s'",
+    "SET LOCAL lock_timeout = '50ms'",
+    "SET LOCAL lock_timeout = '1ms'",
+];
+/// The driver needs to see the warning about a commit that was not replicated.
+const SHOW_WARNINGS: &str = "SET LOCAL client_min_messages = warning";
+
+fn text(text: &str) -> Statement {
+    Statement::Text(text.to_owned())
+}
+
+impl Statements {
+    /// Returns the first statement of a request that locks the rows of `source` that meet `condition`.
+    /// MySQL has no lock timeout below a second, so it probes the rows instead.
+    pub(crate) fn awaiting(
+        &self,
+        source: &str,
+        condition: impl FnOnce(&Values) -> String,
+    ) -> Statement {
+        if self.postgres {
+            return Statement::WaitLimit(LOCK_TIMEOUTS.map(str::to_owned));
+        }
+        let condition = condition(&self.literals());
+        let probe = format!(
+            "SELECT COUNT(*) FROM {source} WHERE {condition} HAVING COUNT(*) < 0 FOR UPDATE NOWAIT"
+        );
+        Statement::WaitLimit([String::new(), probe.clone(), probe])
+    }
+
+    /// Returns the first statement of a request that skips locked rows. It can still wait for a table.
+    pub(crate) fn no_rows_awaited(&self) -> Statement {
+        text(if self.postgres { LOCK_TIMEOUTS[0] } else { "" })
+    }
+
+    /// Runs `statements` as a transaction, in one round trip.
+    pub(crate) fn transaction(&self, statements: impl IntoIterator<Item = Statement>) -> Script {
+        self.one_trip(SHOW_WARNINGS, statements)
+    }
+
+    /// Like [`transaction`](Self::transaction), but PostgreSQL does not wait for the flush.
+    pub(super) fn unflushed(&self, statements: impl IntoIterator<Item = Statement>) -> Script {
+        self.one_trip("SET LOCAL synchronous_commit = off", statements)
+    }
+
+    /// Like [`transaction`](Self::transaction), for statements that MySQL may commit one by one.
+    pub(super) fn autocommit(&self, statements: impl IntoIterator<Item = Statement>) -> Script {
+        if self.postgres {
+            return self.transaction(statements);
+        }
+        Script { statements: Vec::from_iter(statements), rollback: None }
+    }
+
+    fn one_trip(&self, setting: &str, statements: impl IntoIterator<Item = Statement>) -> Script {
+        if !self.postgres {
+            let mut script = self.begin(statements);
+            script.statements.push(text(MYSQL_COMMIT));
+            return script;
+        }
+        // The statements of one message are a transaction, which an error rolls back.
+        let first = ["SET TRANSACTION ISOLATION LEVEL READ COMMITTED", setting];
+        Script { statements: with_plan_settings(&first, statements), rollback: None }
+    }
+
+    /// Starts a transaction that a second round trip ends.
+    pub(super) fn begin(&self, statements: impl IntoIterator<Item = Statement>) -> Script {
+        if !self.postgres {
+            let statements = [text(MYSQL_BEGIN)].into_iter().chain(statements).collect();
+            return Script { statements, rollback: Some(MYSQL_ROLLBACK) };
+        }
+        let first = [
+            "BEGIN ISOLATION LEVEL READ COMMITTED",
+            SHOW_WARNINGS,
+            "SET LOCAL idle_in_transaction_session_timeout = '1s'",
+            // The rows may not fit into the socket's buffer. A backend that is blocked on sending them
+            // is not idle, and `statement_timeout` does not interrupt it either.
+            "SET LOCAL tcp_user_timeout = '2s'",
+        ];
+        Script { statements: with_plan_settings(&first, statements), rollback: Some("ROLLBACK") }
+    }
+
+    /// Ends a transaction with `writes`. Without any, a rollback saves the flush to disk.
+    pub(crate) fn end(&self, writes: Vec<Statement>) -> Script {
+        if writes.is_empty() {
+            return Script::from(self.rollback().to_owned());
+        }
+        self.commit(writes)
+    }
+
+    /// Commits `writes`. On PostgreSQL, a transaction that has only locked rows also waits for the
+    /// synchronous standby, which then has everything that the transaction has read.
+    pub(crate) fn commit(&self, mut writes: Vec<Statement>) -> Script {
+        writes.push(text(if self.postgres { "COMMIT" } else { MYSQL_COMMIT }));
+        Script { statements: writes, rollback: Some(self.rollback()) }
+    }
+
+    fn rollback(&self) -> &'static str {
+        if self.postgres { "ROLLBACK" } else { MYSQL_ROLLBACK }
+    }
+
+    /// Runs `reads` on one snapshot, and then reads the clock.
+    pub(super) fn on_snapshot(&self, reads: &[String]) -> String {
+        let begin = if self.postgres {
+            "BEGIN ISOLATION LEVEL REPEATABLE READ"
+        } else {
+            "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION"
+        };
+        format!("{begin}; {}; SELECT {}; ROLLBACK", reads.join("; "), self.clock)
+    }
+}
+
+/// Returns `first`, the settings that make cached plans safe and useful, and `statements`.
+fn with_plan_settings(
+    first: &[&str],
+    statements: impl IntoIterator<Item = Statement>,
+) -> Vec<Statement> {
+    let statements = Vec::from_iter(statements);
+    let mut settings = first.to_vec();
+    if statements.iter().any(|it| matches!(it, Statement::Template { .. })) {
+        // A plan that was made while a table was empty would scan it for ever.
+        settings.push("SET LOCAL enable_seqscan = off");
+    }
+    if statements.iter().any(|it| matches!(it, Statement::Template { has_array: true, .. })) {
+        // A plan for an array of unknown length looks so expensive that it would never be used.
+        settings.push("SET LOCAL plan_cache_mode = force_generic_plan");
+    }
+    settings.into_iter().map(text).chain(statements).collect()
+}
