@@ -65,7 +65,7 @@ UNCONTENDED = {
 }
 CONTENDED = {
     2: f"One lock, {WAITERS} waiters: grants per second\n(loopback)",
-    3: f"One lock, {WAITERS} waiters: p99 wait in ms\n(loopback, lower is better)",
+    4: f"One lock, {WAITERS} waiters: longest wait in ms\n(loopback, lower is better)",
 }
 languages = [row for row in read_table("cycles per second") if row[1] != "two raw scripts"]
 contention = [row for row in read_table("one lock on") if row[3] == WAITERS]

@@ -14,7 +14,7 @@ use leasehold_testkit::server::{
 };
 
 use crate::worker::root;
-use crate::{Arguments, Result};
+use crate::{Arguments, Result, servers};
 
 /// The numbers of clients and of waiters.
 const SIZES: [(usize, usize); 5] = [(4, 10), (4, 100), (4, 1000), (4, 10_000), (100, 1000)];
@@ -27,17 +27,19 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
     let duration = 4 * Duration::from_millis(arguments.millis);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     println!(
-        "| one lock on | | clients | waiters | grants per second | p99 wait, ms | unrelated lock, p99 ms |"
+        "| one lock on | | clients | waiters | grants per second | p99 wait, ms | longest wait, ms | unrelated lock, p99 ms |"
     );
-    println!("|---|---|--:|--:|--:|--:|--:|");
+    println!("|---|---|--:|--:|--:|--:|--:|--:|");
     let ours = |store: &str, url: &str| {
-        SIZES.into_iter().filter(|_| arguments.includes(store)).try_for_each(
-            |(clients, waiters)| -> Result<()> {
-                let cells = runtime.block_on(leasehold(url, clients, waiters, duration))?;
-                println!("| {store} | leasehold | {clients} | {waiters} | {cells} |");
-                Ok(())
-            },
-        )
+        // With fsync, only the size is measured that the other libraries have.
+        let is_wanted = |(_, waiters): &(usize, usize)| {
+            arguments.includes(store) && (!store.ends_with("fsync") || *waiters == PEER_WAITERS)
+        };
+        for (clients, waiters) in SIZES.into_iter().filter(is_wanted) {
+            let cells = runtime.block_on(leasehold(url, clients, waiters, duration))?;
+            println!("| {store} | leasehold | {clients} | {waiters} | {cells} |");
+        }
+        Result::<()>::Ok(())
     };
     let peer = |store: &str, library: &str, clients: usize, run: &dyn Fn() -> Result<String>| {
         match arguments.includes(store).then(run) {
@@ -60,29 +62,25 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
     let python = [".cache/peers/python/bin/python", "bench/workers/contention.py"];
     peer("Redis", "python-redis-lock", 1, &|| run(&python, redis.address()));
     peer("Redis", "Redisson's fair lock", 1, &|| run(&java("redisson"), redis.address()));
-    for (store, kind) in [
-        ("PostgreSQL", SqlKind::Postgres),
-        ("MySQL", SqlKind::Mysql),
-        ("MariaDB", SqlKind::MariaDb),
-    ] {
-        let server = SqlServer::start(kind)?;
+    for (store, kind, options) in servers::SQL.into_iter().filter(|it| arguments.includes(it.0)) {
+        let server = SqlServer::start_with_options(kind, options)?;
         ours(store, &server.url())?;
         if kind == SqlKind::Postgres {
             let address = (Ipv4Addr::LOCALHOST, server.port()).into();
             peer(store, "`pg_advisory_lock`", PEER_WAITERS, &|| {
                 runtime.block_on(advisory_lock(address, duration))
             });
+            peer(store, "ShedLock", 1, &|| run(&java("shedlock"), address));
         }
     }
     let zookeeper = ZooKeeperEnsemble::start(ZooKeeperSetup::Single)?;
     ours("ZooKeeper", &format!("zookeeper://{}", zookeeper.addresses()[0]))?;
     peer("ZooKeeper", "Curator", 1, &|| run(&java("curator"), zookeeper.addresses()[0]));
     #[cfg(feature = "etcd")]
-    {
-        use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
-        let etcd = EtcdCluster::start(EtcdSetup::Single)?;
-        ours("etcd", &format!("etcd://{}", etcd.address(0)))?;
-        peer("etcd", "Go's `concurrency.Mutex`", 1, &|| {
+    for (store, setup) in servers::ETCD {
+        let etcd = leasehold_testkit::server::EtcdCluster::start(setup)?;
+        ours(store, &format!("etcd://{}", etcd.address(0)))?;
+        peer(store, "Go's `concurrency.Mutex`", 1, &|| {
             run(&[".cache/peers/go/etcdcontention"], etcd.address(0))
         });
     }
@@ -90,10 +88,12 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Returns the cells for the rate and the p99 wait.
+/// Returns the cells for the rate, the p99 wait and the longest wait.
 fn summarize(waits: Vec<Vec<Duration>>, elapsed: Duration) -> String {
     let waits = waits.concat();
-    format!("{:.0} | {:.0}", waits.len() as f64 / elapsed.as_secs_f64(), p99_millis(waits))
+    let rate = waits.len() as f64 / elapsed.as_secs_f64();
+    let longest = waits.iter().max().map_or(0, Duration::as_millis);
+    format!("{rate:.0} | {:.0} | {longest}", p99_millis(waits))
 }
 
 fn p99_millis(mut times: Vec<Duration>) -> f64 {

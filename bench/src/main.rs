@@ -4,6 +4,7 @@
 mod contention;
 mod metrics;
 mod rust;
+mod servers;
 mod stores;
 mod worker;
 
@@ -39,6 +40,7 @@ struct Arguments {
 
 impl Arguments {
     fn includes(&self, store: &str) -> bool {
+        let store = store.trim_end_matches(" with fsync");
         self.only.is_empty() || self.only.iter().any(|name| name.eq_ignore_ascii_case(store))
     }
 }

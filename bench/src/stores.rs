@@ -7,7 +7,7 @@ use leasehold_testkit::server::{
     RedisServer, RedisSetup, ServerKind, SqlKind, SqlServer, ZooKeeperEnsemble, ZooKeeperSetup,
 };
 
-use crate::{Arguments, COLUMNS, Job, Result, Target, measure_rows, rust};
+use crate::{Arguments, COLUMNS, Job, Result, Target, measure_rows, rust, servers};
 
 /// With this one-way delay, the time of a cycle is almost entirely round trips.
 const SLOW_DELAY: Duration = Duration::from_millis(15);
@@ -31,21 +31,20 @@ pub(crate) fn compare(delay: Duration, arguments: &Arguments) -> Result<()> {
     let addresses = nodes.each_ref().map(RedisServer::address);
     rows("Redis", "redis://HOSTS", &addresses[..1], "two raw scripts")?;
     rows("Redlock", "redlock://HOSTS?quarantine=no", &addresses, "rslock")?;
-    for (label, kind, url) in [
-        ("PostgreSQL", SqlKind::Postgres, "postgres://leasehold@HOSTS/leasehold"),
-        ("MySQL", SqlKind::Mysql, "mysql://leasehold@HOSTS/leasehold"),
-        ("MariaDB", SqlKind::MariaDb, "mysql://leasehold@HOSTS/leasehold"),
-    ] {
-        let server = SqlServer::start(kind)?;
+    for (label, kind, options) in servers::SQL.into_iter().filter(|it| arguments.includes(it.0)) {
+        let url = match kind {
+            SqlKind::Postgres => "postgres://leasehold@HOSTS/leasehold",
+            SqlKind::Mysql | SqlKind::MariaDb => "mysql://leasehold@HOSTS/leasehold",
+        };
+        let server = SqlServer::start_with_options(kind, options)?;
         rows(label, url, &[(Ipv4Addr::LOCALHOST, server.port()).into()], "raw insert and delete")?;
     }
     let server = ZooKeeperEnsemble::start(ZooKeeperSetup::Single)?;
     rows("ZooKeeper", "zookeeper://HOSTS", &server.addresses(), "raw create and delete")?;
     #[cfg(feature = "etcd")]
-    {
-        use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
-        let cluster = EtcdCluster::start(EtcdSetup::Single)?;
-        rows("etcd", "etcd://HOSTS", &[cluster.address(0)], "raw transaction and delete")?;
+    for (label, setup) in servers::ETCD {
+        let cluster = leasehold_testkit::server::EtcdCluster::start(setup)?;
+        rows(label, "etcd://HOSTS", &[cluster.address(0)], "raw transaction and delete")?;
     }
     Ok(())
 }

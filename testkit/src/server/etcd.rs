@@ -22,6 +22,8 @@ const READY: &str = "serving client traffic";
 pub enum EtcdSetup {
     /// One member.
     Single,
+    /// One member that syncs to disk, for benchmarks.
+    Durable,
     /// Three members.
     Replicated,
     /// Three members that reach each other through proxies, for [`EtcdCluster::isolate`].
@@ -32,7 +34,7 @@ pub enum EtcdSetup {
     SmallQuota,
 }
 
-/// An etcd cluster on loopback ports. It does not sync to disk, and is killed when dropped.
+/// An etcd cluster on loopback ports. It does not sync to disk by default, and is killed when dropped.
 #[derive(Debug)]
 pub struct EtcdCluster {
     members: Vec<Member>,
@@ -77,7 +79,9 @@ impl EtcdCluster {
             let is_replicated = matches!(setup, EtcdSetup::Replicated | EtcdSetup::Partitionable);
             let count = if is_replicated { 3 } else { 1 };
             let members = (0..count).map(|_| Member::new(setup)).collect();
-            let dir = crate::tempdir_in_memory("etcd").map_err(|error| error.to_string())?;
+            let is_durable = setup == EtcdSetup::Durable;
+            let tempdir = if is_durable { crate::tempdir } else { crate::tempdir_in_memory };
+            let dir = tempdir("etcd").map_err(|error| error.to_string())?;
             let cluster = Self { members, setup, bin_dir: locate::bin_dir("etcd")?, dir };
             if setup == EtcdSetup::MutualTls {
                 certificates::write(cluster.dir.path(), &["127.0.0.1".to_owned()]);
@@ -117,12 +121,8 @@ impl EtcdCluster {
             format!("--initial-advertise-peer-urls={}", member.peer_url()),
             format!("--initial-cluster={}", peers.collect::<Vec<_>>().join(",")),
         ]);
-        command.args([
-            "--unsafe-no-fsync",
-            "--bcrypt-cost=4",
-            "--auth-token-ttl=2",
-            "--enable-grpc-gateway=false",
-        ]);
+        command.arg(format!("--unsafe-no-fsync={}", self.setup != EtcdSetup::Durable));
+        command.args(["--bcrypt-cost=4", "--auth-token-ttl=2", "--enable-grpc-gateway=false"]);
         if self.setup == EtcdSetup::MutualTls {
             command.args([
                 "--cert-file=server.crt",

@@ -27,6 +27,15 @@ pub enum SqlKind {
 }
 
 impl SqlKind {
+    /// Returns the options with which a server keeps its data on disk, and flushes each commit.
+    #[must_use]
+    pub const fn durable_options(self) -> &'static [&'static str] {
+        match self {
+            Self::Postgres => &["--fsync=on"],
+            Self::Mysql | Self::MariaDb => &["--innodb-flush-log-at-trx-commit=1"],
+        }
+    }
+
     /// The products that start quickly.
     pub const ALL: [Self; 2] = [Self::Postgres, Self::MariaDb];
 
@@ -150,7 +159,9 @@ impl SqlServer {
         initialize: impl FnOnce(&Self),
     ) -> Result<Self, String> {
         let (bin_dir, copy) = unprivileged::accessible_bin_dir(locate::bin_dir(kind.name())?)?;
-        let dir = crate::tempdir_in_memory(kind.name()).map_err(|error| error.to_string())?;
+        let is_durable = options == kind.durable_options();
+        let tempdir = if is_durable { crate::tempdir } else { crate::tempdir_in_memory };
+        let dir = tempdir(kind.name()).map_err(|error| error.to_string())?;
         unprivileged::chown(dir.path());
         let running = Mutex::new(None);
         let mut server = Self { kind, bin_dir, port: 0, tls, options, running, dir, _copy: copy };
