@@ -19,6 +19,7 @@ pub(super) const CASES: &[Group] = &[(
     cases![
         an_uncontended_pair_is_two_writes_on_a_shared_lease,
         a_name_reuses_its_key,
+        younger_keys_of_a_nested_name_do_not_hide_the_holder,
         a_late_delete_spares_the_next_lease,
         a_waiter_starts_with_a_fresh_session,
         a_lease_on_an_old_session_is_renewed_at_two_thirds_of_its_ttl,
@@ -190,6 +191,21 @@ fn unsupported_options_are_rejected(cluster: &EtcdCluster) {
 
 /// If a release woke all waiters, or the next one read the whole queue, etcd would send ten times
 /// as much for the longer queue.
+/// They have the lock's prefix, and fill the page that a request reads.
+fn younger_keys_of_a_nested_name_do_not_hide_the_holder(cluster: &EtcdCluster) {
+    let client = connect(&cluster.url());
+    let locks = [client.lock("x"), client.rwlock("x").read(), client.semaphore("y", 1).permits(1)];
+    let _holders =
+        [&locks[0], &locks[2]].map(|lock| lock.clone().acquire_blocking().expect("free"));
+    let nested = |index| ["x", "y"].map(|name| acquire(&client, &format!("{name}/{index}"), LONG));
+    let _nested: Vec<_> = (0..6).map(nested).collect();
+    for lock in locks {
+        assert!(block_on(lock.clone().try_acquire()).expect("a response").is_none());
+        let error = lock.wait(SHORT / 3).acquire_blocking().expect_err("busy");
+        assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
+    }
+}
+
 /// etcd visits every deleted key of a lock until it compacts them.
 fn a_name_reuses_its_key(cluster: &EtcdCluster) {
     let (client, mut used) = (connect(&cluster.url()), BTreeSet::new());
