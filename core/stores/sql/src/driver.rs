@@ -49,8 +49,10 @@ pub(super) trait Connection: Send {
 pub(super) enum Failure {
     /// The connection was lost or closed by the server. The statements may have been executed.
     Disconnected,
-    /// The database rolled the transaction back because of another one, or of a pooler. A retry is safe.
+    /// The database rolled the transaction back because of another one. A retry is safe.
     Conflict,
+    /// A pooler has moved the connection away from its prepared statements. A retry sends text.
+    Unprepared,
     /// A row or a table stayed locked for too long. The statement had no effect.
     Blocked,
     /// The server is overloaded or starting, or a commit was not confirmed by the replicas.
@@ -63,6 +65,13 @@ pub(super) enum Failure {
     Authentication,
     Permission,
     Other,
+}
+
+impl Failure {
+    /// Returns whether the connection is worth keeping, after a rollback.
+    pub(super) fn spares_connection(self) -> bool {
+        matches!(self, Self::Unprepared | Self::Blocked)
+    }
 }
 
 /// A classified error.
@@ -78,6 +87,7 @@ impl SqlError {
         let (kind, advice) = match failure {
             Failure::Disconnected
             | Failure::Conflict
+            | Failure::Unprepared
             | Failure::Blocked
             | Failure::Busy
             | Failure::Full => (StoreUnavailable, ""),

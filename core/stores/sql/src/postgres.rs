@@ -265,7 +265,7 @@ impl PostgresConnection {
         match error.as_db_error() {
             Some(error) if of_pooler.contains(error.code()) => {
                 self.is_behind_pooler.store(true, Ordering::Relaxed);
-                SqlError::from_server(&self.url, Failure::Conflict, error.message())
+                SqlError::from_server(&self.url, Failure::Unprepared, error.message())
             }
             _ => classify(&self.url, error),
         }

@@ -119,7 +119,12 @@ impl Pool {
             let result = run_unless(self.connector.replaced(taken.host), exchange).await;
             let replaced = result.is_err();
             let failed = match result.unwrap_or_else(|()| Err(self.abandoned())) {
-                Err(failed) if failed.failure != Failure::Blocked => failed,
+                Err(failed) if !failed.failure.spares_connection() => failed,
+                // This happens once, because the client then stops preparing.
+                Err(SqlError { failure: Failure::Unprepared, .. }) => {
+                    self.put_back(taken);
+                    continue;
+                }
                 result => {
                     self.put_back(taken);
                     return result;
@@ -149,7 +154,7 @@ impl Pool {
     }
 
     /// Runs the one or two round trips of a request, and sets `committing` before the second. After a
-    /// success or [`Failure::Blocked`], the connection has no open transaction.
+    /// success or a failure that spares it, the connection has no open transaction.
     async fn exchange<T>(
         &self,
         connection: &mut dyn Connection,
@@ -207,15 +212,15 @@ impl Pool {
     }
 }
 
-/// Runs `script`, and ends its transaction if a row was blocked.
+/// Runs `script`, and ends its transaction after a failure that spares the connection.
 async fn run_script(
     connection: &mut dyn Connection,
     script: &Script,
     wait: RowWait,
 ) -> Result<Vec<Row>, SqlError> {
     let result = connection.run_script(script, wait).await;
-    if let (Err(SqlError { failure: Failure::Blocked, .. }), Some(rollback)) =
-        (&result, script.rollback)
+    if let (Err(failed), Some(rollback)) = (&result, script.rollback)
+        && failed.failure.spares_connection()
     {
         connection.run(rollback).await?;
     }
