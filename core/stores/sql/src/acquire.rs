@@ -18,9 +18,9 @@ use super::lock_row::LockRows;
 use super::request::{Patience, Request, Urgency};
 use super::status::{Found, Status};
 
-/// The most readers or permit holders that enter or leave by one shortcut. Each reads all holders of its
-/// lock, which a transaction does only once.
-pub(super) const MAX_SHARED_BATCH: usize = 32;
+/// The most attempts that enter or leave by one shortcut. It has statements for each, so a transaction is
+/// cheaper for more.
+pub(super) const MAX_SHORTCUT_BATCH: usize = 32;
 
 /// Independent requests for one lock, and their responses so far.
 struct Batch<'a> {
@@ -137,7 +137,7 @@ impl Database {
         let tokens = if first.mode == LockMode::Exclusive {
             let token = self.grant_if_unused(first).await?;
             HashMap::from_iter(token.map(|token| (first.attempt_id, token)))
-        } else if requests.len() <= MAX_SHARED_BATCH {
+        } else if requests.len() <= MAX_SHORTCUT_BATCH {
             // Equal requests cannot overtake each other.
             requests.truncate(requests.iter().take_while(|it| it.mode == first.mode).count());
             let script = self.connector.sql.grant_shared(&first.name, &requests);

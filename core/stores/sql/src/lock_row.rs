@@ -19,12 +19,12 @@ use super::script::{Statement, Value};
 use super::statements::Statements;
 use super::{holder_row, waiter_row};
 
-/// The JSON in the `state` column: the records that few locks have.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct State {
-    tombstones: Vec<(Id, TombstoneReason, u64)>,
-    capacity: Option<Capacity>,
+/// The `state` column is a sequence of these as JSON, so that a shortcut can append one.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Record {
+    Tombstone(Id, TombstoneReason, u64),
+    Resize(Capacity),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -127,19 +127,29 @@ impl LockColumns {
 
 impl LockRow {
     pub(super) fn load(name: &Name, stored: LockColumns, now: BootTime) -> Result<Self> {
-        let state = serde_json::from_str(stored.state.as_deref().unwrap_or("{}"));
-        let State { tombstones, capacity } = state.map_err(|_| corrupt_row(name))?;
         let mut records = Locks::default();
         records.last_seq = stored.last_seq;
         let mut table = records.rows(name);
         table.set_last_token(stored.last_token)?;
         stored.exclusive.iter().try_for_each(|lease| table.set_lease(lease))?;
-        for (id, reason, until) in tombstones.into_iter().filter(|it| from_micros(it.2) > now) {
-            table.put_tombstone(&AttemptId::from_bytes(id.0), reason, now, from_micros(until))?;
-        }
-        if let Some(Capacity { permits, previous, version, until }) = capacity {
-            let record = CapacityRecord { permits, previous, version, until: from_micros(until) };
-            table.set_capacity(&record, now)?;
+        let state = serde_json::Deserializer::from_str(stored.state.as_deref().unwrap_or_default());
+        for record in state.into_iter() {
+            match record.map_err(|_| corrupt_row(name))? {
+                Record::Tombstone(_, _, until) if from_micros(until) <= now => {}
+                Record::Tombstone(Id(id), reason, until) => {
+                    table.put_tombstone(
+                        &AttemptId::from_bytes(id),
+                        reason,
+                        now,
+                        from_micros(until),
+                    )?;
+                }
+                Record::Resize(Capacity { permits, previous, version, until }) => {
+                    let until = from_micros(until);
+                    table
+                        .set_capacity(&CapacityRecord { permits, previous, version, until }, now)?;
+                }
+            }
         }
         Ok(Self {
             name: name.clone(),
@@ -228,10 +238,10 @@ impl LockRow {
         let mut holders = self.leases();
         holders.retain(|lease| lease.mode != LockMode::Exclusive);
         let (removed, added) = difference(&self.loaded_holders, holders, |it| it.attempt_id);
-        writes.extend((!removed.is_empty()).then(|| sql.delete_holders(name, removed)));
+        writes.extend((!removed.is_empty()).then(|| sql.delete_holders(name, &removed)));
         writes.extend((!added.is_empty()).then(|| sql.insert_holders(name, &added)));
         let (removed, added) = difference(&self.loaded_waiters, self.waiters(), |it| it.attempt_id);
-        writes.extend((!removed.is_empty()).then(|| sql.delete_waiters(name, removed)));
+        writes.extend((!removed.is_empty()).then(|| sql.delete_waiters(name, &removed)));
         writes.extend((!added.is_empty()).then(|| sql.insert_waiters(name, &added)));
         Ok(writes)
     }
@@ -272,16 +282,14 @@ impl LockRow {
     pub(super) fn columns(&mut self, now: BootTime, limit: usize) -> Result<LockColumns> {
         let last_token = self.records.rows(&self.name).last_token()?;
         let capacity = self.records.rows(&self.name).capacity(now)?;
-        let tombstones = self.records.tombstones();
-        let state = State {
-            tombstones: tombstones
-                .map(|(id, reason, until)| (Id(*id.as_bytes()), reason, to_micros(until)))
-                .collect(),
-            capacity: capacity.map(|CapacityRecord { permits, previous, version, until }| {
-                Capacity { permits, previous, version, until: to_micros(until) }
-            }),
+        let tombstone = |(id, reason, until): (AttemptId, _, _)| {
+            Record::Tombstone(Id(*id.as_bytes()), reason, to_micros(until))
         };
-        let has_state = !state.tombstones.is_empty() || state.capacity.is_some();
+        let resize = capacity.map(|CapacityRecord { permits, previous, version, until }| {
+            Record::Resize(Capacity { permits, previous, version, until: to_micros(until) })
+        });
+        let records = self.records.tombstones().map(tombstone).chain(resize);
+        let state: String = records.filter_map(|it| serde_json::to_string(&it).ok()).collect();
         // Reading the whole queue corrects a count that a sweep has left too high.
         let unread_waiters = if self.partial_heads(limit).is_empty() {
             0
@@ -292,7 +300,7 @@ impl LockRow {
             self.leases().into_iter().partition(|lease| lease.mode == LockMode::Exclusive);
         Ok(LockColumns {
             last_token,
-            state: serde_json::to_string(&state).ok().filter(|_| has_state),
+            state: Some(state).filter(|state| !state.is_empty()),
             holder_rows: shared.len() as u64,
             waiter_rows: unread_waiters + self.waiters().len() as u64,
             last_seq: self.records.last_seq,

@@ -7,33 +7,40 @@ use leasehold_engine::raw::queue::{HandOffNotice, rules};
 use leasehold_engine::raw::{AttemptId, LeaseRef, ReleaseResponse};
 use leasehold_engine::{LockMode, Name, Result};
 
-use super::acquire::MAX_SHARED_BATCH;
+use super::acquire::MAX_SHORTCUT_BATCH;
 use super::columns::{attempt, number};
 use super::database::{Database, Plan};
 use super::driver::{Row, SqlError};
 use super::request::{Patience, Request, Response};
 use super::script::Script;
 
+/// One in this many tombstones is written by a transaction, which also removes the expired ones.
+const PRUNE_INTERVAL: u8 = 32;
+
 /// What the shortcuts have done for the releases of one lock.
 #[derive(Default)]
 struct Progress {
     released: HashSet<AttemptId>,
     dequeued: HashSet<AttemptId>,
+    /// Those that have been given a tombstone.
+    cancelled: HashSet<AttemptId>,
     /// Whether a request was sent twice. Its first copy may have released any of the leases.
     resent: bool,
 }
 
 impl Progress {
     fn response(&self, lease: &LeaseRef) -> Option<ReleaseResponse> {
-        if self.dequeued.contains(&lease.attempt_id) {
-            return Some(ReleaseResponse::Dequeued);
-        }
-        self.released.contains(&lease.attempt_id).then_some(ReleaseResponse::Released)
+        let outcomes = [
+            (&self.released, ReleaseResponse::Released),
+            (&self.dequeued, ReleaseResponse::Dequeued),
+            (&self.cancelled, ReleaseResponse::NotHeld),
+        ];
+        outcomes.into_iter().find(|(ids, _)| ids.contains(&lease.attempt_id)).map(|it| it.1)
     }
 }
 
 impl Database {
-    /// Releases leases and waiters of one lock. A tombstone needs a transaction.
+    /// Releases leases and waiters of one lock.
     pub(super) async fn release_on_one_lock(
         self,
         leases: Vec<LeaseRef>,
@@ -42,17 +49,19 @@ impl Database {
         let (waiters, holders): (Vec<_>, Vec<_>) =
             leases.iter().cloned().partition(|lease| self.notifier.forget(lease.attempt_id));
         let mut progress = Progress::default();
-        if tombstone_ttl.is_none() {
-            // Several waiters leave faster in one transaction.
-            if let [waiter] = &waiters[..] {
-                self.dequeue(waiter, &mut progress).await?;
+        if tombstone_ttl.is_some() {
+            let prunes = |lease: &LeaseRef| lease.attempt_id.as_bytes()[15] % PRUNE_INTERVAL == 0;
+            if !leases.iter().any(prunes) {
+                self.dequeue(&leases, tombstone_ttl, &mut progress).await?;
             }
+        } else {
+            self.dequeue(&waiters, None, &mut progress).await?;
             let (exclusive, shared): (Vec<_>, Vec<_>) =
                 holders.into_iter().partition(|lease| lease.mode == LockMode::Exclusive);
             if let [lease] = &exclusive[..] {
                 self.release_exclusive(lease, &mut progress).await?;
             }
-            if (1..=MAX_SHARED_BATCH).contains(&shared.len()) {
+            if (1..=MAX_SHORTCUT_BATCH).contains(&shared.len()) {
                 let script =
                     self.connector.sql.release_shared(&shared, self.notifier.own_channel.0);
                 self.release_and_hand_off(&shared[0].name, script, &mut progress).await?;
@@ -81,11 +90,24 @@ impl Database {
         Ok(self.transact(&self.requests, plan, release).await?.value)
     }
 
-    async fn dequeue(&self, waiter: &LeaseRef, progress: &mut Progress) -> Result<()> {
-        let script = self.connector.sql.dequeue(&waiter.name, waiter.attempt_id);
-        let Response { value, resent } =
-            self.requests.query(Request::urgent(script).on_lock(&waiter.name)).await?;
-        progress.dequeued.extend(parse_attempts(&value));
+    async fn dequeue(
+        &self,
+        waiters: &[LeaseRef],
+        tombstone_ttl: Option<Duration>,
+        progress: &mut Progress,
+    ) -> Result<()> {
+        if !(1..=MAX_SHORTCUT_BATCH).contains(&waiters.len()) {
+            return Ok(());
+        }
+        let name = &waiters[0].name;
+        let attempts: Vec<_> = waiters.iter().map(|waiter| waiter.attempt_id).collect();
+        let script = self.connector.sql.dequeue(name, &attempts, tombstone_ttl);
+        let Response { value: rows, resent } =
+            self.requests.query(Request::urgent(script).on_lock(name)).await?;
+        progress.dequeued.extend(parse_attempts(&rows));
+        progress
+            .cancelled
+            .extend(rows.iter().filter(|row| row.len() == 2).filter_map(|row| attempt(&row[0])));
         progress.resent |= resent;
         Ok(())
     }

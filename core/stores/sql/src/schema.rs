@@ -88,7 +88,7 @@ CREATE TABLE IF NOT EXISTS {locks} (
   holder_rows BIGINT NOT NULL DEFAULT 0, -- the number of the lock's rows in the next two tables
   waiter_rows BIGINT NOT NULL DEFAULT 0,
   last_seq BIGINT NOT NULL DEFAULT 0, -- the highest seq of its waiters so far
-  state {text}, -- its tombstones and its last resize as JSON, or NULL if there are none
+  state {text}, -- its tombstones and its last resize as JSON values, or NULL if there are none
   resized_to BIGINT, -- the capacity of that resize
   expires_at BIGINT NOT NULL, -- when the last record in the state expires
   CONSTRAINT {prefix}holder UNIQUE (name, holder_token)

@@ -18,12 +18,12 @@ pub(super) struct Script {
 }
 
 /// How long a request may wait in the server for a row that another session has locked.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RowWait {
-    Long,
+    None,
     /// For the commits of a few other clients, if the server has so short a timeout.
     Short,
-    None,
+    Long,
 }
 
 pub(super) enum Statement {

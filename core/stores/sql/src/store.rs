@@ -196,29 +196,23 @@ impl SqlStore {
         }
     }
 
-    /// Releases several leases in one transaction, or separately if one of their rows is blocked.
+    /// Releases the leases of several locks in one transaction, or separately if one of their rows is blocked.
     async fn release_batch(
         &self,
         leases: &[LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> Result<Vec<ReleaseResponse>> {
-        if let [lease] = leases {
-            return Ok(vec![self.release_one(lease, tombstone_ttl).await?]);
-        }
-        leases.iter().for_each(|lease| _ = self.db.notifier.forget(lease.attempt_id));
-        match self.db.release_in_transaction(leases.to_vec(), tombstone_ttl, Patience::Brief).await
-        {
-            Err(SqlError { failure: Failure::Blocked, .. }) => {
-                let results = join_all(leases.iter().map(|it| self.release_one(it, tombstone_ttl)));
-                isolate_failures(
-                    &self.db.connector.env,
-                    leases,
-                    results.await,
-                    ReleaseResponse::Failed,
-                )
+        if leases.iter().any(|lease| lease.name != leases[0].name) {
+            leases.iter().for_each(|lease| _ = self.db.notifier.forget(lease.attempt_id));
+            let together =
+                self.db.release_in_transaction(leases.to_vec(), tombstone_ttl, Patience::Brief);
+            match together.await {
+                Err(SqlError { failure: Failure::Blocked, .. }) => {}
+                result => return Ok(result?),
             }
-            result => Ok(result?),
         }
+        let results = join_all(leases.iter().map(|it| self.release_one(it, tombstone_ttl))).await;
+        isolate_failures(&self.db.connector.env, leases, results, ReleaseResponse::Failed)
     }
 
     async fn release_one(

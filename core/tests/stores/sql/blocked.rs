@@ -1,9 +1,10 @@
 //! A row or a table that another session keeps locked harms only its own locks.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use leasehold::{Client, Lease, block_on};
+use leasehold::{Client, ForceReleaseOptions, Lease, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::proxy::{Action, Direction};
@@ -15,6 +16,8 @@ use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, connect, eventually, is_b
 pub(super) const CASES: &[Case] = cases![
     blocked_lock_does_not_delay_others,
     multi_locks_with_a_blocked_lock_do_not_delay_others,
+    multi_locks_do_not_spread_a_blocked_row,
+    force_releases_do_not_stop_the_renewals_during_a_check,
     blocked_row_ends_only_its_own_lease,
     blocked_holder_row_ends_only_its_own_lease,
     blocked_shedlock_row_ends_only_its_own_lease,
@@ -26,8 +29,11 @@ pub(super) const CASES: &[Case] = cases![
     locked_table_is_not_an_outage,
 ];
 
-/// More than a client has connections for requests.
-const BLOCKED: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+/// If each of these waited for its row in turn, a free lock would wait for over 15 s.
+const BLOCKED: [&str; 26] = [
+    "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p", "q", "r", "s",
+    "t", "u", "v", "w", "x", "y", "z",
+];
 
 fn blocked_lock_does_not_delay_others(server: &SqlServer) {
     let url = format!("{}?table_prefix=blocked_", server.url());
@@ -76,6 +82,55 @@ fn multi_locks_with_a_blocked_lock_do_not_delay_others(server: &SqlServer) {
     });
 }
 
+/// Checks that `lease` outlasts its ttl while three clients repeat `request`.
+fn assert_renewed_despite(url: &str, lease: &Lease, request: impl Fn(&Client) + Sync) {
+    let (sender, lost) = std::sync::mpsc::channel();
+    lease.on_lost(move |reason| _ = sender.send(reason));
+    let is_done = AtomicBool::new(false);
+    let reason = std::thread::scope(|scope| {
+        for client in [(); 3].map(|()| connect(url)) {
+            let (is_done, request) = (&is_done, &request);
+            scope.spawn(move || {
+                while !is_done.load(Ordering::Relaxed) {
+                    request(&client);
+                }
+            });
+        }
+        let reason = lost.recv_timeout(4 * SHORT_TTL).ok();
+        is_done.store(true, Ordering::Relaxed);
+        reason
+    });
+    assert_eq!(reason, None);
+}
+
+fn multi_locks_do_not_spread_a_blocked_row(server: &SqlServer) {
+    let url = format!("{}?table_prefix=spread_", server.url());
+    let holder = connect(&url);
+    block_on(acquire(&holder, "b", TTL).release());
+    let mut user = server.connect();
+    user.run("BEGIN; SELECT 1 FROM spread_locks WHERE name = 'b' FOR UPDATE");
+    assert_renewed_despite(&url, &acquire(&holder, "a", 3 * SHORT_TTL), |client| {
+        let locks = ["a", "b"].map(|name| client.lock(name));
+        client.multi_lock(locks).wait(SHORT_TTL).acquire_blocking().expect_err("busy");
+    });
+}
+
+fn force_releases_do_not_stop_the_renewals_during_a_check(server: &SqlServer) {
+    let url = format!("{}?table_prefix=forced_", server.url());
+    let holder = connect(&url);
+    let lease = acquire(&holder, "x", 3 * SHORT_TTL);
+    let mut user = server.connect();
+    user.run("BEGIN");
+    assert!(user.has_row(
+        &super::check_lease_sql(&url),
+        "x",
+        lease.fencing_token().expect("a token")
+    ));
+    assert_renewed_despite(&url, &lease, |client| {
+        block_on(client.force_release("x", &ForceReleaseOptions::default())).expect_err("blocked");
+    });
+}
+
 /// Blocks the row of the first of `leases` with `statement`, until that lease has ended and the others
 /// have been renewed again.
 fn assert_only_the_first_is_lost(server: &SqlServer, leases: &[Lease], statement: &str) {
@@ -117,15 +172,14 @@ fn blocked_shedlock_row_ends_only_its_own_lease(server: &SqlServer) {
     assert_only_the_first_is_lost(server, &batch_of_leases(&client), row);
 }
 
-/// Takes free locks while `client` repeats `blocked` for each of [`BLOCKED`]. Each must be granted sooner
-/// than a request that waits for a row gives up.
+/// Takes free locks while `client` repeats `blocked` for each of [`BLOCKED`].
 fn assert_free_locks_are_granted(client: &Client, blocked: impl AsyncFn(&str)) {
     let repeat = async |name| loop {
         blocked(name).await;
     };
     let free = async {
-        for index in 0..20 {
-            let lock = client.lock(format!("free {index}")).wait(SHORT_TTL * 3 / 4);
+        for index in 0..5 {
+            let lock = client.lock(format!("free {index}")).wait(TTL / 2);
             lock.await.expect("granted").release().await;
         }
     };

@@ -4,7 +4,11 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use leasehold::{Client, Lease, Lock, block_on};
+use leasehold::internal::SqlStore;
+use leasehold::raw::LeaseRef;
+use leasehold::raw::limits::TOMBSTONE_TTL;
+use leasehold::raw::queue::QueueBackend;
+use leasehold::{Client, Lease, Lock, LockMode, Name, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::{SqlKind, SqlServer};
@@ -18,6 +22,7 @@ pub(super) const CASES: &[Case] = cases![
     grant_between_clients_is_a_join_a_release_and_a_confirmation,
     grant_within_a_client_needs_no_confirmation,
     try_and_wait_for_a_busy_lock_need_no_transaction,
+    cancellation_on_a_held_lock_is_one_round_trip,
 ];
 
 /// Forwards connections to a server, and records the text of each request.
@@ -182,4 +187,23 @@ fn try_and_wait_for_a_busy_lock_need_no_transaction(server: &SqlServer) {
     await_waiters(&recorder.observer, "x", 0);
     let locks_and_reads = |it: &&String| it.contains("'lock'") && it.contains(" UPDATE");
     assert_eq!(recorder.take().iter().find(locks_and_reads), None);
+}
+
+/// Distant waiters that time out would otherwise keep the row locked, and the holder could not renew.
+fn cancellation_on_a_held_lock_is_one_round_trip(server: &SqlServer) {
+    let recorder = Recorder::start(server, "cancelled_");
+    let _lease = recorder.observer.lock("x").acquire_blocking().expect("free");
+    let env = leasehold::raw::default_env().expect("a runtime");
+    let store = SqlStore::new(&super::parse(&recorder.url), &env).expect("a store");
+    let cost = recorder.cost(|| {
+        let attempt = LeaseRef {
+            name: Name::new("x").expect("a name"),
+            mode: LockMode::Exclusive,
+            attempt_id: env.attempt_id(),
+            ttl: TIMEOUT,
+            lock_delay: TIMEOUT,
+        };
+        block_on(store.release(&[attempt], Some(TOMBSTONE_TTL))).expect("a response");
+    });
+    assert_eq!(cost.round_trips, 1);
 }

@@ -127,10 +127,7 @@ impl StoreHarness for SqlHarness {
         let states = self.run(&format!(
             "SELECT state FROM {prefix}locks WHERE expires_at > {now} AND state IS NOT NULL"
         ));
-        let tombstones = |state: &String| {
-            let state: serde_json::Value = serde_json::from_str(state).expect("JSON");
-            state["tombstones"].as_array().expect("a list").len()
-        };
+        let tombstones = |state: &String| state.matches("tombstone").count();
         let live = [("locks", "held_until"), ("holders", "held_until"), ("waiters", "alive_until")]
             .map(|(table, end)| {
                 self.run(&format!("SELECT 1 FROM {prefix}{table} WHERE {end} > {now}"))

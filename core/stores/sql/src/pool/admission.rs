@@ -2,12 +2,13 @@
 //!
 //! Another session can keep a row locked for any time, and requests that wait for it must not fill the
 //! pool. So only some connections may wait in the server. On the others, a request for a locked row fails
-//! soon, and is repeated after a pause in which it holds no connection.
+//! soon, and is repeated after a pause in which it holds no connection and no row.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use leasehold_engine::raw::runtime::Backoff;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{Error, Result};
@@ -66,7 +67,9 @@ impl Pool {
         let mut backoff = Backoff::new(MIN_BLOCKED_DELAY, MAX_BLOCKED_DELAY);
         let mut blocked_since = None;
         loop {
+            let turn = OptionFuture::from(blocked_since.map(|_| self.repeats.acquire())).await;
             let permits = self.take_permits(&job.request, Arc::clone(&rows)).await?;
+            drop(turn);
             let wait = permits.wait;
             let sent = env.now();
             match self.spawn_try(Arc::clone(&job), permits).await {
@@ -78,7 +81,7 @@ impl Pool {
                     if waited >= STALL_THRESHOLD {
                         self.connector.suspect_primary(self.role);
                     }
-                    if wait == RowWait::Long || waited >= patience.limit() {
+                    if waited >= patience.limit() {
                         return Err(failed);
                     }
                     env.sleep_until(backoff.next(env)).await;
@@ -102,7 +105,10 @@ impl Pool {
             let permit = Arc::clone(semaphore).acquire_owned().await;
             connection.push(permit.map_err(|_| Error::closed())?);
         }
-        let may_wait = request.patience == Patience::Full && request.script.waits_for_rows();
+        // A request for several rows would keep the others locked while it waits for one.
+        let may_wait = request.patience == Patience::Full
+            && request.rows.len() <= 1
+            && request.script.waits_for_rows();
         let permit =
             may_wait.then(|| Arc::clone(&self.wait_permits).try_acquire_owned().ok()).flatten();
         let wait = match permit {

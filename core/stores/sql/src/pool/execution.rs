@@ -178,7 +178,8 @@ impl Pool {
                 return Err(Error::no_response().into());
             }
             *committing = true;
-            run_script(connection, &last, wait).await?;
+            // While it waits for a holder's check, it keeps that holder from renewing.
+            run_script(connection, &last, wait.min(RowWait::Short)).await?;
         }
         Ok(value)
     }

@@ -27,6 +27,8 @@ pub(super) struct Pool {
     normal_permits: Arc<Semaphore>,
     /// Allow a wait for a row. There is one less again.
     wait_permits: Arc<Semaphore>,
+    /// Is taken to repeat a blocked request, so that at most one of them queues before a new request.
+    repeats: Semaphore,
     /// By urgency, so that a release does not queue behind acquires.
     row_mutexes: [RowMutexes; 2],
     /// Notified when a request has finished with its connection.
@@ -77,6 +79,7 @@ impl Pool {
             permits: Arc::new(Semaphore::new(size)),
             normal_permits: Arc::new(Semaphore::new(normal)),
             wait_permits: Arc::new(Semaphore::new(normal - 1)),
+            repeats: Semaphore::new(1),
             row_mutexes: Default::default(),
             returned: Notify::new(),
             state: Mutex::new(state),

@@ -152,8 +152,8 @@ impl ShedLockStore {
         if in_doubt {
             self.in_turn(&lease.name, None).await?;
         }
-        let response =
-            self.requests.query(Request::urgent(self.sql().await?.release(lease))).await?;
+        let request = Request::urgent(self.sql().await?.release(lease)).on_lock(&lease.name);
+        let response = self.requests.query(request).await?;
         let rows = ShedLockRow::parse_all(response.value)?;
         let held = rows.first().is_some_and(|before| before.is_held_by(lease.attempt_id));
         // The first copy of the request may have released the lease.

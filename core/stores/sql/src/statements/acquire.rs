@@ -175,12 +175,14 @@ impl Statements {
             let name = values.of(name);
             let holders = self.by_index(&format!("{} h", self.holders), "holders_name");
             let waiters = self.by_index(&format!("{} w", self.waiters), "PRIMARY");
+            let waiter_name = self.unindexed("w.name");
             let set = format!(
                 "holder_rows = (SELECT COUNT(*) FROM {holders} WHERE h.name = {name}), \
                  last_token = GREATEST(last_token, \
                  (SELECT COALESCE(MAX(h.holder_token), 0) FROM {holders} WHERE h.name = {name})), \
                  waiter_rows = waiter_rows - (SELECT COUNT(*) FROM {holders} WHERE h.name = {name} \
-                 AND (SELECT 1 FROM {waiters} WHERE w.attempt = h.holder AND w.name = h.name) = 1), \
+                 AND (SELECT COUNT(*) FROM {waiters} WHERE w.attempt = h.holder \
+                 AND {waiter_name} = h.name) > 0), \
                  expires_at = GREATEST(expires_at, {now})"
             );
             self.update(locks, &set, &format!("name = {name}"))

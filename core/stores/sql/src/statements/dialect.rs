@@ -22,6 +22,12 @@ impl Statements {
         }
     }
 
+    /// Returns a column of names as an expression that no index has, for a row that is found by its attempt.
+    /// PostgreSQL may have made its plan while the table was empty, and then picks any index that fits.
+    pub(super) fn unindexed(&self, column: &str) -> String {
+        if self.postgres { format!("{column} || ''") } else { format!("CONCAT({column})") }
+    }
+
     /// The clause that locks rows. Unlike PostgreSQL's `FOR UPDATE`, it does not wait for a holder's
     /// check (docs/sql.md). On MySQL, that check locks only the index `holder`.
     pub(super) fn for_update(&self) -> &'static str {

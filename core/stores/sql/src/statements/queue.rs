@@ -1,6 +1,7 @@
 //! The shortcuts that join and leave a queue, the heartbeat, and the poll for hand-offs.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use leasehold_engine::raw::queue::Heartbeat;
 use leasehold_engine::raw::queue::rules::WaiterRecord;
@@ -12,7 +13,7 @@ use super::dialect::IF_CHANGED;
 use super::rows::IN_ORDER;
 use crate::columns::micros;
 use crate::holder_row::permits_and_capacity;
-use crate::script::{Script, Value, Values};
+use crate::script::{Script, Statement, Value, Values};
 use crate::waiter_row;
 
 impl Statements {
@@ -24,13 +25,14 @@ impl Statements {
             let append = |values: &_| self.append(values, name, waiter, ahead, *max_queue);
             statements.push(self.statement(append));
         }
+        let attempts: Vec<_> = waiters.iter().map(|(waiter, _)| waiter.attempt_id).collect();
         statements.push(self.statement(|values| {
             let locks = format!("{} l", self.locks);
             let lock = format!("l.name = {}", values.of(name));
             let joined = format!(
-                "(SELECT COUNT(*) FROM {} WHERE {} AND w.seq > l.last_seq)",
+                "(SELECT COUNT(*) FROM {} WHERE {} AND w.seq - l.last_seq > 0)",
                 self.by_index(&format!("{} w", self.waiters), "PRIMARY"),
-                values.any("attempt", waiters.iter().map(|(waiter, _)| waiter.attempt_id))
+                self.rows_of(values, name, "attempt", &attempts)
             );
             let sent = values.number(waiters.len() as u64);
             let set = format!("waiter_rows = waiter_rows + {joined}, last_seq = last_seq + {sent}");
@@ -86,40 +88,97 @@ impl Statements {
             values.number(max_queue),
             self.has_no_tombstone(&attempt)
         );
-        let row = format!("{waiters} WHERE attempt = {attempt} AND ROW_COUNT() > 0");
+        let row =
+            format!("{waiters} WHERE attempt = {attempt} AND name = {name} AND ROW_COUNT() > 0");
         self.returning(&insert, "attempt, seq", &row)
     }
 
-    /// Removes a waiter, and then returns its attempt. It does so only while the lock has an exclusive
-    /// holder, because others could otherwise be granted in its place.
-    pub(crate) fn dequeue(&self, name: &Name, attempt: AttemptId) -> Script {
+    /// Ends attempts that do not hold their lock, each with a tombstone if there is a `tombstone_ttl`. It
+    /// does so only while the lock has an exclusive holder, because others could otherwise be granted in
+    /// their place.
+    ///
+    /// It returns a row with the attempt of each waiter that it has removed. A tombstone adds a row of the
+    /// attempt and `NULL`.
+    pub(crate) fn dequeue(
+        &self,
+        name: &Name,
+        attempts: &[AttemptId],
+        tombstone_ttl: Option<Duration>,
+    ) -> Script {
+        let mut statements = vec![self.awaiting_rows(&self.locks, [name]), self.lock_row(name)];
+        for &attempt in attempts {
+            statements.extend(match tombstone_ttl {
+                Some(ttl) => self.cancel(name, attempt, ttl),
+                None => self.remove_waiter(name, attempt),
+            });
+        }
+        self.transaction(statements)
+    }
+
+    fn remove_waiter(&self, name: &Name, attempt: AttemptId) -> [Statement; 2] {
         let Self { locks, waiters, now, .. } = self;
         let count = self.statement(|values| {
-            let name = values.of(name);
             let condition = format!(
-                "name = {name} AND held_until > {now} AND EXISTS (SELECT 1 FROM {waiters} w \
-                 WHERE w.attempt = {} AND w.name = {name})",
-                values.of(attempt)
+                "name = {} AND held_until > {now} \
+                 AND EXISTS (SELECT 1 FROM {waiters} w WHERE {})",
+                values.of(name),
+                self.rows_of(values, name, "attempt", &[attempt])
             );
             self.update(locks, "waiter_rows = waiter_rows - 1", &condition)
         });
         let delete = self.statement(|values| {
-            let name = values.of(name);
-            let attempt = values.of(attempt);
             // MySQL's clock moves between statements, and PostgreSQL has no `ROW_COUNT`.
             let is_counted = if self.postgres {
-                format!(
-                    "EXISTS (SELECT FROM {locks} l WHERE l.name = {name} AND held_until > {now})"
-                )
+                self.lock_meets(&values.of(name), &format!("held_until > {now}"))
             } else {
                 "ROW_COUNT() > 0".to_owned()
             };
-            let delete = format!(
-                "DELETE FROM {waiters} WHERE attempt = {attempt} AND name = {name} AND {is_counted}"
-            );
-            self.returning(&delete, &attempt, IF_CHANGED)
+            self.delete_waiter(values, name, attempt, &is_counted)
         });
-        self.transaction([self.awaiting_rows(locks, [name]), self.lock_row(name), count, delete])
+        [count, delete]
+    }
+
+    fn cancel(&self, name: &Name, attempt: AttemptId, ttl: Duration) -> [Statement; 2] {
+        let Self { locks, waiters, now, .. } = self;
+        let tombstone = self.statement(|values| {
+            let own = self.rows_of(values, name, "attempt", &[attempt]);
+            let attempt = values.of(attempt);
+            let until = format!("{now} + {}", values.number(micros(ttl)));
+            let record = format!(r#"'{{"tombstone":["', {attempt}, '","cancelled",', {until}, ']}}'"#);
+            let set = format!(
+                "state = CONCAT(COALESCE(state, ''), {record}), expires_at = GREATEST(expires_at, {until}), \
+                 waiter_rows = waiter_rows - (SELECT COUNT(*) FROM {waiters} w WHERE {own})"
+            );
+            let condition = format!(
+                "name = {} AND held_until > {now} AND holder <> {attempt} AND {}",
+                values.of(name),
+                self.has_no_tombstone(&attempt)
+            );
+            let update = self.update(locks, &set, &condition);
+            self.returning(&update, &format!("{attempt}, NULL"), IF_CHANGED)
+        });
+        let delete = self.statement(|values| {
+            let has_tombstone = format!("POSITION({} IN state) > 0", values.of(attempt));
+            let is_cancelled = self.lock_meets(&values.of(name), &has_tombstone);
+            self.delete_waiter(values, name, attempt, &is_cancelled)
+        });
+        [tombstone, delete]
+    }
+
+    fn lock_meets(&self, name: &str, condition: &str) -> String {
+        format!("EXISTS (SELECT 1 FROM {} l WHERE l.name = {name} AND {condition})", self.locks)
+    }
+
+    fn delete_waiter(
+        &self,
+        values: &Values,
+        name: &Name,
+        attempt: AttemptId,
+        condition: &str,
+    ) -> String {
+        let own = self.rows_of(values, name, "attempt", &[attempt]);
+        let delete = format!("DELETE FROM {} WHERE {own} AND {condition}", self.waiters);
+        self.returning(&delete, &values.of(attempt), IF_CHANGED)
     }
 
     /// Refreshes waiters, returns the attempt and `seq` of each that exists, and reads the [status](Self::status)

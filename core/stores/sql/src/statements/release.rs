@@ -183,6 +183,7 @@ impl Statements {
     /// waiter's client unless that polls or is `client`.
     fn remove_granted_waiter(&self, table: &str, name: &Name, client: u64) -> Statement {
         let waiters = &self.waiters;
+        let is_granted = format!("w.attempt = h.holder AND {} = h.name", self.unindexed("w.name"));
         let hand_off = "h.holder, h.holder_token, h.provisional";
         self.statement(|values| {
             let name = values.of(name);
@@ -190,7 +191,7 @@ impl Statements {
                 let message = "'grant ' || h.holder || ' ' || h.holder_token";
                 return format!(
                     "DELETE FROM {waiters} w USING {table} h \
-                     WHERE h.name = {name} AND w.attempt = h.holder AND w.name || '' = {name} \
+                     WHERE h.name = {name} AND {is_granted} \
                      RETURNING {hand_off}, CASE WHEN channel & 1 = 1 AND channel <> {} \
                      THEN pg_notify('leasehold_' || to_hex(channel), {message})::text END",
                     values.number(client)
@@ -198,7 +199,7 @@ impl Statements {
             }
             let granted = format!(
                 "FROM {table} h STRAIGHT_JOIN {waiters} w FORCE INDEX (PRIMARY) \
-                 ON w.attempt = h.holder AND w.name = h.name WHERE h.name = {name}"
+                 ON {is_granted} WHERE h.name = {name}"
             );
             format!("SELECT {hand_off} {granted}; DELETE w {granted}")
         })

@@ -22,11 +22,8 @@ impl Statements {
         let source = self.by_index(table, "PRIMARY");
         let own = |values: &Values| {
             let attempts = values.any("holder", leases.iter().map(|lease| lease.attempt_id));
-            // With two lists, the server would look up each combination in the index.
-            if !is_exclusive && leases.len() > 1 {
-                return attempts;
-            }
-            format!("{} AND {attempts}", values.any("name", leases.iter().map(|it| &it.name)))
+            let name = if is_exclusive { "name".to_owned() } else { self.unindexed("name") };
+            format!("{} AND {attempts}", values.any(&name, leases.iter().map(|it| &it.name)))
         };
         let update = self.statement(|values| {
             let mut condition = format!("{} AND held_until > {now}", own(values));

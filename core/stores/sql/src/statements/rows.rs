@@ -7,7 +7,7 @@ use leasehold_engine::{Name, Owner};
 
 use super::Statements;
 use crate::holder_row;
-use crate::script::{Script, Statement, Value};
+use crate::script::{Script, Statement, Value, Values};
 use crate::waiter_row::{self, FIRST_READER};
 
 pub(super) const IN_ORDER: &str = "ORDER BY precedence, seq";
@@ -98,8 +98,8 @@ impl Statements {
             )
         };
         let own = (!attempts.is_empty()).then(|| {
-            let own = values.any("attempt", attempts.iter().copied());
-            self.select_waiters("PRIMARY", &format!("{lock} AND {own}"))
+            let own = self.rows_of(&values, name, "attempt", attempts);
+            self.select_waiters("PRIMARY", &own)
         });
         let selects = [first("<"), first(">=")].into_iter().chain(own);
         Vec::from_iter(selects.map(|select| format!("({select})"))).join(" UNION ALL ")
@@ -164,23 +164,30 @@ impl Statements {
         Statement::Text(format!("INSERT INTO {table} (name, {columns}) VALUES {rows}"))
     }
 
-    pub(crate) fn delete_holders(&self, name: &Name, attempts: Vec<AttemptId>) -> Statement {
-        self.delete((&self.holders, "holder"), name, attempts)
+    pub(crate) fn delete_holders(&self, name: &Name, attempts: &[AttemptId]) -> Statement {
+        self.delete(&self.holders, &self.rows_of(&self.literals(), name, "holder", attempts))
     }
 
-    pub(crate) fn delete_waiters(&self, name: &Name, attempts: Vec<AttemptId>) -> Statement {
-        self.delete((&self.waiters, "attempt"), name, attempts)
+    pub(crate) fn delete_waiters(&self, name: &Name, attempts: &[AttemptId]) -> Statement {
+        self.delete(&self.waiters, &self.rows_of(&self.literals(), name, "attempt", attempts))
     }
 
-    fn delete(&self, (table, key): (&str, &str), name: &Name, ids: Vec<AttemptId>) -> Statement {
-        let values = self.literals();
+    /// Returns the condition for the holders or waiters of a lock whose column `key` is one of `attempts`.
+    pub(super) fn rows_of(
+        &self,
+        values: &Values,
+        name: &Name,
+        key: &str,
+        attempts: &[AttemptId],
+    ) -> String {
+        let attempts = values.any(key, attempts.iter().copied());
+        format!("{attempts} AND {}", values.any(&self.unindexed("name"), [name]))
+    }
+
+    fn delete(&self, table: &str, condition: &str) -> Statement {
         // Only MySQL's form for several tables accepts an index.
         let target = if self.postgres { "" } else { table };
-        Statement::Text(format!(
-            "DELETE {target} FROM {} WHERE {} AND {}",
-            self.by_index(table, "PRIMARY"),
-            values.any("name", [name]),
-            values.any(key, ids)
-        ))
+        let source = self.by_index(table, "PRIMARY");
+        Statement::Text(format!("DELETE {target} FROM {source} WHERE {condition}"))
     }
 }

@@ -4,7 +4,7 @@
 //! `SET LOCAL`.
 
 use super::Statements;
-use crate::script::{Script, Statement, Values};
+use crate::script::{RowWait, Script, Statement, Values};
 
 /// The server ends a transaction if its client is silent for a second, so that a paused or partitioned
 /// client cannot keep a row locked. On MySQL, a transaction also stays open after a failed statement.
@@ -12,11 +12,11 @@ const MYSQL_BEGIN: &str = "SET SESSION wait_timeout = 1; START TRANSACTION";
 const MYSQL_COMMIT: &str = "COMMIT; SET SESSION wait_timeout = DEFAULT";
 const MYSQL_ROLLBACK: &str = "ROLLBACK; SET SESSION wait_timeout = DEFAULT";
 
-/// PostgreSQL's timeout for each `RowWait`. MySQL's equivalent of the first is a session setting.
+/// PostgreSQL's timeout for each `RowWait`. MySQL's equivalent of the last is a session setting.
 const LOCK_TIMEOUTS: [&str; 3] = [
-    "SET LOCAL lock_timeout = '2s'",
-    "SET LOCAL lock_timeout = '50ms'",
     "SET LOCAL lock_timeout = '1ms'",
+    "SET LOCAL lock_timeout = '50ms'",
+    "SET LOCAL lock_timeout = '2s'",
 ];
 /// The driver needs to see the warning about a commit that was not replicated.
 const SHOW_WARNINGS: &str = "SET LOCAL client_min_messages = warning";
@@ -40,12 +40,12 @@ impl Statements {
         let probe = format!(
             "SELECT COUNT(*) FROM {source} WHERE {condition} HAVING COUNT(*) < 0 FOR UPDATE NOWAIT"
         );
-        Statement::WaitLimit([String::new(), probe.clone(), probe])
+        Statement::WaitLimit([probe.clone(), probe, String::new()])
     }
 
     /// Returns the first statement of a request that skips locked rows. It can still wait for a table.
     pub(crate) fn no_rows_awaited(&self) -> Statement {
-        text(if self.postgres { LOCK_TIMEOUTS[0] } else { "" })
+        text(if self.postgres { LOCK_TIMEOUTS[RowWait::Long as usize] } else { "" })
     }
 
     /// Runs `statements` as a transaction, in one round trip.
