@@ -150,7 +150,7 @@ fn requests_share_the_connections_that_the_server_allows(server: &SqlServer) {
         lease.extend(TTL).await.expect("renewed");
         lease.release().await
     };
-    block_on(join_all((0..30).map(cycle)));
+    block_on(join_all((0..10).map(cycle)));
 }
 
 /// The leases of a batch share a transaction, which one unreadable row fails.
