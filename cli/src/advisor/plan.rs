@@ -29,11 +29,12 @@ impl Store {
         }
     }
 
-    /// Returns the acquires per second to plan for on one shard: about two thirds of what
+    /// Returns the acquires per second to plan for on one shard: at most two thirds of what
     /// `docs/advisor.md` reports as measured.
     pub(super) const fn rate(self) -> u32 {
         match self {
-            Self::Sqlite | Self::Postgres | Self::Etcd => 2_000,
+            Self::Sqlite | Self::Etcd => 2_000,
+            Self::Postgres => 3_000,
             Self::Redis => 8_000,
         }
     }
