@@ -39,7 +39,7 @@ struct GlobalArgs {
     /// other users can read the command line.
     #[arg(long, global = true, value_name = "URL")]
     store: Option<OsString>,
-    /// Logs events to stderr; -vv and -vvv add detail
+    /// Logs events to stderr, and not only warnings; -vv and -vvv add detail
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     verbose: u8,
 }
@@ -87,9 +87,22 @@ Exit status (run and elect return their program's):
   74  the store is unusable: permission denied, disk full, not a database
   75  request-release: the lock is still held";
 
+impl Command {
+    fn is_full_screen(&self) -> bool {
+        match self {
+            #[cfg(feature = "top")]
+            Self::Top(_) => true,
+            _ => false,
+        }
+    }
+}
+
 /// Runs the selected subcommand.
 pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
-    crate::logging::init(cli.global.verbose);
+    // A warning would garble a full-screen display.
+    if cli.global.verbose > 0 || !cli.command.is_full_screen() {
+        crate::logging::init(cli.global.verbose);
+    }
     let store = cli.global.store.as_deref();
     match cli.command {
         Command::Run(args) => run::execute(args, store),

@@ -1,11 +1,11 @@
-//! Logging for `-v`: writes the library's events to stderr, without colours.
+//! Writes the library's events to stderr, without colours.
 
 use tracing::Level;
 
-/// Installs the log subscriber, unless `verbose` is 0.
+/// Installs the log subscriber. Without `-v`, it writes only warnings.
 pub(crate) fn init(verbose: u8) {
     let level = match verbose {
-        0 => return,
+        0 => Level::WARN,
         1 => Level::INFO,
         2 => Level::DEBUG,
         _ => Level::TRACE,

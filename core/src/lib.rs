@@ -9,7 +9,7 @@
 //!
 //! # fn save_invoice(_: u64) {}
 //! # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
-//! let client = leasehold::connect("memory://")?; // or "redis://localhost"
+//! let client = leasehold::connect("memory://")?; // or "redis://localhost?prefix=myapp:locks:"
 //! let lease = client.lock("invoice:42").wait(Duration::from_secs(5)).await?;
 //! save_invoice(lease.fencing_token()?);
 //! lease.release().await;

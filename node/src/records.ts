@@ -365,9 +365,9 @@ export interface LogEvent {
 export type LogLevel =
   /** A retry, or a failure without consequences. */
   | "debug"
-  /** A choice that the library made. */
+  /** A choice that the library made, or a fault that it has handled or reported to the caller. */
   | "info"
-  /** A failed renewal, a reconnect, a lost lease or a deadlock. */
+  /** A problem of which no caller is told, such as a lost lease without a listener or a long wait. */
   | "warn"
   /** A failure of a listener or of the audit log. */
   | "error";
@@ -391,7 +391,9 @@ export type LostReason =
   /** The client was closed, or the process is exiting. */
   | "shutdown"
   /** It was degraded, and the store is available again. */
-  | "store_recovered";
+  | "store_recovered"
+  /** The lock's Redis key has a value that leasehold did not write, such as the application's own data. */
+  | "overwritten";
 
 /** One metric, with all of its series. */
 export interface MetricFamily {

@@ -4,7 +4,7 @@
 //! executed, so it counts as a lost connection.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use js_sys::{Array, Number, Reflect, Uint8Array};
 use leasehold::raw::redis::{
@@ -60,6 +60,7 @@ impl TransportFactory for Factory {
             connection: SendWrapper::new(connection),
             env: leasehold::raw::default_env()?,
             last_response_nanos: AtomicU64::new(0),
+            has_pubsub: AtomicBool::new(false),
         }))
     }
 }
@@ -68,6 +69,7 @@ struct JsTransport {
     connection: SendWrapper<Connection>,
     env: Env,
     last_response_nanos: AtomicU64,
+    has_pubsub: AtomicBool,
 }
 
 impl Transport for JsTransport {
@@ -92,7 +94,13 @@ impl Transport for JsTransport {
     /// The subscription has its own connection, so it may be down while this client is waiting.
     fn subscribe(&self, channel: &str, subscriber: Arc<dyn Subscriber>) -> PubSub {
         let is_supported = self.connection.subscribe(channel, Listener(subscriber));
+        self.has_pubsub.store(is_supported, Ordering::Relaxed);
         if is_supported { PubSub::Uncounted } else { PubSub::Unsupported }
+    }
+
+    /// A transport without pub/sub is one over HTTP.
+    fn is_metered(&self) -> bool {
+        !self.has_pubsub.load(Ordering::Relaxed)
     }
 
     fn last_response_at(&self) -> BootTime {

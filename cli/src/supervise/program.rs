@@ -95,6 +95,10 @@ pub(super) fn describe_loss(reason: LostReason) -> &'static str {
         LostReason::MaxHold => "--max-hold was reached (max_hold)",
         LostReason::Revoked => "the lease was force-released (revoked)",
         LostReason::Superseded => "another client holds the lock (superseded)",
+        LostReason::Overwritten => {
+            "another program replaced the lock's key; if that is application data, add the same \
+             ?prefix= to the URL of all clients (overwritten)"
+        }
         LostReason::StoreUnreachable => "the lease could not be renewed (store_unreachable)",
         LostReason::SessionExpired => "the store session expired (session_expired)",
         LostReason::Expired => "the lease was not renewed in time (expired)",

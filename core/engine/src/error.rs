@@ -189,7 +189,8 @@ impl Error {
             LostReason::Forked => ErrorKind::Forked,
             _ => ErrorKind::Lost,
         };
-        let mut error = Self::new(kind, format!("the lease of lock {name} was lost: {reason}"));
+        let message = format!("the lease of lock {name} was lost: {reason}{}", reason.advice());
+        let mut error = Self::new(kind, message);
         error.0.lost = Some(reason);
         error
     }

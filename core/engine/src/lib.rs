@@ -40,7 +40,7 @@ mod watchdog;
 pub use client::{Client, ClientOptions};
 pub use error::{Error, ErrorKind, Result};
 pub use lease::{Lease, ReleaseStatus};
-pub use locks::{Lock, MultiLease, MultiLock, RwLock, Semaphore};
+pub use locks::{Busy, Lock, MultiLease, MultiLock, RwLock, Semaphore};
 pub use lost_reason::LostReason;
 pub use name::Name;
 pub use options::{LockOptions, WaitTimeout};

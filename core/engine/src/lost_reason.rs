@@ -25,6 +25,8 @@ pub enum LostReason {
     Shutdown,
     /// The lease was [degraded](crate::Lease::is_degraded), and the store is available again.
     StoreRecovered,
+    /// The lock's Redis key has a value that leasehold did not write, such as the application's own data.
+    Overwritten,
 }
 
 impl LostReason {
@@ -39,6 +41,7 @@ impl LostReason {
         Self::Forked,
         Self::Shutdown,
         Self::StoreRecovered,
+        Self::Overwritten,
     ];
 
     /// Returns the stable code, which is the same in every language.
@@ -54,6 +57,18 @@ impl LostReason {
             Self::Forked => "forked",
             Self::Shutdown => "shutdown",
             Self::StoreRecovered => "store_recovered",
+            Self::Overwritten => "overwritten",
+        }
+    }
+
+    /// Returns a clause that names the fix and starts with a semicolon, or an empty string.
+    pub(crate) const fn advice(self) -> &'static str {
+        match self {
+            Self::Overwritten => {
+                "; if the application keeps data under the lock's name, add the same ?prefix= to the \
+                 URL of all clients"
+            }
+            _ => "",
         }
     }
 

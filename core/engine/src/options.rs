@@ -15,6 +15,8 @@ pub const MAX_TTL: Duration = Duration::from_secs(365 * 24 * 3600);
 pub const MAX_WAIT: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The default ttl.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(30);
+/// A call without a limit that has waited for this long, for a lock or for the store, logs a warning.
+pub(crate) const LONG_WAIT: Duration = Duration::from_secs(10);
 /// How often a waiter sends a heartbeat to keep its position in the queue.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the store keeps a waiter that sends no heartbeat.

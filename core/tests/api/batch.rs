@@ -36,7 +36,7 @@ impl Fixture {
         let callers = locks.into_iter().map(|lock| {
             let batcher = self.batcher.clone();
             let mut caller: TryAcquireFuture =
-                Box::pin(async move { batcher.try_acquire(lock).await });
+                Box::pin(async move { batcher.try_acquire(lock).await.map(Result::ok) });
             assert!(self.runtime.poll_once(caller.as_mut()).is_pending());
             caller
         });

@@ -123,7 +123,7 @@ fn drop_acquire_after(
         .runtime
         .run(lock_type.conflicting(&fixture.other).try_acquire())
         .expect("store responds");
-    assert!(next.is_some(), "{case}: the lock is not free");
+    assert!(next.is_ok(), "{case}: the lock is not free");
     drop(next);
     // Requests that were in flight must not recreate any state.
     fixture.runtime.advance(seconds(120));
@@ -240,7 +240,7 @@ impl SqliteFixture {
     fn assert_free(&self, case: &str) {
         wait_for_state(&self.other, "job", &format!("free ({case})"), is_free);
         let next = block_on(self.other.lock("job").try_acquire()).expect("store responds");
-        assert!(next.is_some(), "{case}: the lock is not free");
+        assert!(next.is_ok(), "{case}: the lock is not free");
     }
 }
 
@@ -353,10 +353,8 @@ fn abandoned_attempt_does_not_block_next_call() {
         leasehold::block_on(async {
             holder.release().await;
             let free = match round % 3 {
-                0 => lock.try_acquire().await.expect("store responds").is_some(),
-                1 => {
-                    client.multi_lock([lock]).try_acquire().await.expect("store responds").is_some()
-                }
+                0 => lock.try_acquire().await.expect("store responds").is_ok(),
+                1 => client.multi_lock([lock]).try_acquire().await.expect("store responds").is_ok(),
                 _ => client
                     .inspect(&format!("job-{round}"))
                     .await

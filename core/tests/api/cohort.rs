@@ -231,7 +231,7 @@ fn local_waiters_respect_priority_timeout_and_queue_limit() {
             .runtime
             .run(unfair_lock(&fixture.client).try_acquire())
             .expect("store responds")
-            .is_none()
+            .is_err()
     );
     drop(first);
     let ahead = expect_granted(&fixture, &mut high);
@@ -335,7 +335,7 @@ fn downgraded_lease_is_not_handed_off() {
         .runtime
         .run(fixture.other.rwlock("hot").read().try_acquire())
         .expect("store responds");
-    assert!(reader.is_some());
+    assert!(reader.is_ok());
     drop(first);
     assert!(is_waiting(&fixture, &mut rest[0]), "a writer was granted alongside a reader");
     drop(reader);
@@ -482,5 +482,5 @@ fn drop_acquire_after(history: &[Event], with_remote: bool, after_event: bool, p
     );
     let next =
         fixture.runtime.run(unfair_lock(&fixture.client).try_acquire()).expect("store responds");
-    assert!(next.is_some(), "{case}: the cohort still records a holder");
+    assert!(next.is_ok(), "{case}: the cohort still records a holder");
 }

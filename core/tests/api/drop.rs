@@ -155,10 +155,14 @@ fn holder(url: &str) -> Process {
 #[test]
 fn at_process_exit() {
     let (_dir, url) = temp_database();
-    let mut child = holder(&url);
-    let start = Instant::now();
-    assert!(child.finish().success(), "{:?}", child.lines());
-    assert!(start.elapsed() < TIMEOUT, "exit must not wait for the store");
+    let client = leasehold::connect(&url).expect("client is created");
+    // Without the exit hook, the release wins the race in most rounds.
+    for round in 0..20 {
+        let mut child = holder(&url);
+        assert!(child.finish().success(), "{:?}", child.lines());
+        let info = block_on(client.inspect("dropped")).expect("inspect succeeds");
+        assert_eq!(info.holder, None, "round {round}");
+    }
 }
 
 #[test]

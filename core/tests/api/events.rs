@@ -35,7 +35,7 @@ fn reports_a_lease_and_a_timeout_with_their_durations() {
     let Fixture { runtime, client, .. } = &Fixture::new();
     let mut events = client.events().unwrap();
     let lease = runtime.run(client.lock("x").acquire()).unwrap();
-    assert!(runtime.run(client.lock("x").try_acquire()).unwrap().is_none());
+    assert!(runtime.run(client.lock("x").try_acquire()).unwrap().is_err());
     runtime.run(client.lock("x").wait(seconds(0)).acquire()).unwrap_err();
     runtime.run(client.lock("x").wait(seconds(3)).acquire()).unwrap_err();
     runtime.run(lease.release());

@@ -19,6 +19,7 @@ mod inputs;
 mod lease;
 mod load;
 mod lock_modes;
+mod logging;
 mod metrics;
 mod min_hold;
 mod missing_state;

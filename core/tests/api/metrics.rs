@@ -80,7 +80,7 @@ fn each_call_has_one_outcome() {
     let fixture = &Fixture::new();
     let Fixture { runtime, client, other } = fixture;
     let _held = runtime.run(other.lock("x").acquire()).unwrap();
-    assert!(runtime.run(client.lock("x").try_acquire()).unwrap().is_none());
+    assert!(runtime.run(client.lock("x").try_acquire()).unwrap().is_err());
     runtime.run(client.lock("x").wait(seconds(2)).acquire()).unwrap_err();
     let waiter = start_waiting(fixture, client.lock("x"));
     let full = runtime.run(client.lock("x").max_queue(1).acquire()).unwrap_err();
@@ -145,7 +145,7 @@ fn contention_and_utilization_follow_the_recent_past() {
     };
     for _ in 0..400 {
         let lease = runtime.run(client.lock("x").acquire()).unwrap();
-        assert!(runtime.run(client.lock("x").try_acquire()).unwrap().is_none());
+        assert!(runtime.run(client.lock("x").try_acquire()).unwrap().is_err());
         runtime.advance(millis(250));
         runtime.run(lease.release());
         runtime.advance(millis(750));

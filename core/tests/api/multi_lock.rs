@@ -75,7 +75,7 @@ fn one_busy_lock_leaves_others_free() {
             .runtime
             .run(multi_lock(&fixture.client, &NAMES).try_acquire())
             .expect("store responds");
-        assert!(result.is_none());
+        assert!(result.is_err());
         assert_eq!(held_names(&fixture), [busy]);
         let result =
             fixture.runtime.run(multi_lock(&fixture.client, &NAMES).wait(millis(300)).acquire());
@@ -309,7 +309,7 @@ fn modes_and_owners_can_be_mixed() {
             .runtime
             .run(client.multi_lock(list).try_acquire())
             .expect("store responds")
-            .is_none()
+            .is_err()
     );
     fixture.runtime.run(leases.release());
 

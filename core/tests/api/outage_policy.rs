@@ -268,7 +268,7 @@ fn a_degraded_lease_has_no_token_and_lasts_until_the_store_returns() {
         assert!(next.fencing_token().is_ok());
         it.time.run(next.release());
         it.open_breaker(outage);
-        assert!(it.time.run(it.lock("x", Local).try_acquire()).unwrap().is_some());
+        assert!(it.time.run(it.lock("x", Local).try_acquire()).unwrap().is_ok());
     }
 }
 
@@ -277,7 +277,7 @@ fn degraded_leases_exclude_each_other() {
     let it = Fixture::new();
     it.open_breaker(Health::Refusing);
     let first = it.acquire("x", Local).unwrap();
-    assert!(it.time.run(it.lock("x", Local).try_acquire()).unwrap().is_none());
+    assert!(it.time.run(it.lock("x", Local).try_acquire()).unwrap().is_err());
     assert_eq!(kind(it.time.run(it.lock("x", Local).wait(SECOND).acquire())), ErrorKind::Timeout);
     let [second, third] = [(); 2].map(|()| it.waiter(it.lock("x", Local)));
     assert_eq!(it.time.run(first.release()), ReleaseStatus::Released);
@@ -294,7 +294,7 @@ fn a_degraded_lease_waits_for_the_clients_real_leases() {
     let released = it.time.run(it.client.lock("released").acquire()).unwrap();
     let reader = it.time.run(it.client.rwlock("expired").read().acquire()).unwrap();
     it.open_breaker(Health::Refusing);
-    assert!(it.time.run(it.lock("released", Local).try_acquire()).unwrap().is_none());
+    assert!(it.time.run(it.lock("released", Local).try_acquire()).unwrap().is_err());
     let short = it.lock("released", Local).wait(SECOND);
     assert_eq!(kind(it.time.run(short.acquire())), ErrorKind::Timeout);
     let mut waiter = it.waiter(it.lock("released", Local));
@@ -349,7 +349,7 @@ fn no_policy_applies_to_a_busy_lock() {
     let _holder = it.time.run(it.other.lock("x").acquire()).unwrap();
     it.take_requests("ping");
     for policy in [Fail, Local] {
-        assert!(it.time.run(it.lock("x", policy).try_acquire()).unwrap().is_none());
+        assert!(it.time.run(it.lock("x", policy).try_acquire()).unwrap().is_err());
         assert_eq!(kind(it.acquire("x", policy)), ErrorKind::Timeout);
     }
     assert_eq!(it.take_requests("ping"), []);

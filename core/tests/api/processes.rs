@@ -154,7 +154,7 @@ fn client_sees_holder_after_wal_index_is_deleted() {
     // ones.
     for client in [&fixture.client(), &client, &idle] {
         let lease = block_on(client.lock("index").try_acquire()).expect("store responds");
-        assert!(lease.is_none(), "two holders");
+        assert!(lease.is_err(), "two holders");
     }
 }
 

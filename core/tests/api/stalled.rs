@@ -168,7 +168,7 @@ fn abandoned_acquire_is_not_executed_later() {
     // Requests that had to wait are executed in order, so the abandoned one comes before the ping.
     block_on(ping).expect("store responds");
     let lease = block_on(fixture.other.lock("abandoned").try_acquire()).expect("store responds");
-    assert!(lease.is_some(), "the abandoned request was granted");
+    assert!(lease.is_ok(), "the abandoned request was granted");
 }
 
 /// A temp file cleaner can delete it. Clients must not end up locking different files.

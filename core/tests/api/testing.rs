@@ -16,8 +16,8 @@ fn advancing_renews_and_expires_leases() {
     let expiring = client.lock("expiring").renew(false).acquire_blocking().unwrap();
     store.advance(HOUR).unwrap();
     assert_eq!((renewed.lost_reason(), expiring.lost_reason()), (None, Some(LostReason::Expired)));
-    assert!(block_on(client.lock("renewed").try_acquire()).unwrap().is_none());
-    assert!(block_on(client.lock("expiring").try_acquire()).unwrap().is_some());
+    assert!(block_on(client.lock("renewed").try_acquire()).unwrap().is_err());
+    assert!(block_on(client.lock("expiring").try_acquire()).unwrap().is_ok());
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn a_loss_is_immediate_and_frees_the_lock() {
     let lease = store.client().unwrap().lock("x").acquire_blocking().unwrap();
     assert!(store.lose("x").unwrap() && !store.lose("y").unwrap());
     assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
-    assert!(block_on(store.client().unwrap().lock("x").try_acquire()).unwrap().is_some());
+    assert!(block_on(store.client().unwrap().lock("x").try_acquire()).unwrap().is_ok());
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn an_outage_fails_requests_and_ends_leases_at_their_deadline() {
     store.advance(HOUR).unwrap();
     assert_eq!(lease.lost_reason(), Some(LostReason::StoreUnreachable));
     store.set_outage(false);
-    assert!(block_on(client.lock("x").try_acquire()).unwrap().is_some());
+    assert!(block_on(client.lock("x").try_acquire()).unwrap().is_ok());
 }
 
 #[test]
@@ -61,4 +61,13 @@ fn a_job_runs_each_tick_that_was_skipped() {
     let ticks = [(); 3].map(|()| block_on(job.next_tick()).unwrap().unwrap().scheduled_at());
     assert_eq!(ticks[2].duration_since(ticks[0]).unwrap(), 48 * HOUR);
     assert!(block_on(job.next_tick()).unwrap().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_follows_the_paused_clock_of_tokio() {
+    let store = TestStore::new().unwrap();
+    let lease = store.client().unwrap().lock("x").await.unwrap();
+    let error = store.client().unwrap().lock("x").wait(HOUR).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Timeout);
+    assert!(lease.is_held());
 }

@@ -38,10 +38,10 @@ fn an_unused_ticket_expires_with_the_ttl() {
     let lease = runtime.run(client.lock("x").ttl(TTL).acquire()).unwrap();
     let ticket = runtime.run(lease.detach()).unwrap();
     runtime.advance(TTL);
-    assert!(runtime.run(other.lock("x").try_acquire()).unwrap().is_none());
+    assert!(runtime.run(other.lock("x").try_acquire()).unwrap().is_err());
     runtime.advance(TTL / 5);
     assert_eq!(runtime.run(other.resume(&ticket)).unwrap_err().kind(), ErrorKind::Lost);
-    assert!(runtime.run(other.lock("x").try_acquire()).unwrap().is_some());
+    assert!(runtime.run(other.lock("x").try_acquire()).unwrap().is_ok());
 }
 
 #[test]

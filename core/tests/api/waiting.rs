@@ -42,7 +42,7 @@ fn try_acquire_succeeds_only_if_lock_is_free() {
             .runtime
             .run(fixture.other.lock("try").try_acquire())
             .expect("store responds")
-            .is_none()
+            .is_err()
     );
     assert_eq!(fixture.runtime.now(), start, "try_acquire does not wait");
     assert_eq!(fixture.inspect("try").waiter_count, 0);
@@ -50,7 +50,7 @@ fn try_acquire_succeeds_only_if_lock_is_free() {
     fixture.runtime.settle();
     let again =
         fixture.runtime.run(fixture.other.lock("try").try_acquire()).expect("store responds");
-    assert!(again.is_some());
+    assert!(again.is_ok());
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn lease_is_released_if_extend_response_arrives_after_deadline() {
     runtime.advance(seconds(5));
     assert_eq!(lease.lost_reason(), Some(LostReason::Expired));
     let next = runtime.run(lock().try_acquire()).expect("store responds");
-    assert!(next.is_some(), "the lease was orphaned");
+    assert!(next.is_ok(), "the lease was orphaned");
 }
 
 /// The lock-delay gives the holder time to react to the expiry.
@@ -221,7 +221,7 @@ fn extended_lease_keeps_lock_delay() {
     runtime.advance(seconds(60));
     assert_eq!(lease.lost_reason(), Some(LostReason::Expired));
     assert!(
-        runtime.run(lock().try_acquire()).expect("store responds").is_none(),
+        runtime.run(lock().try_acquire()).expect("store responds").is_err(),
         "the lock was released during the lock-delay"
     );
 }

@@ -170,9 +170,9 @@ fn many_names_are_independent_locks(target: &Target<'_>) {
                 wait_for_state(&client, &format!("name {name}"), "free", is_free);
             }
             let lease = lock(&other, name).try_acquire().await.expect("try to acquire");
-            assert_eq!(lease.is_some(), name % 2 == 0, "name {name}");
+            assert_eq!(lease.is_ok(), name % 2 == 0, "name {name}");
             let again = lock(&client, name).try_acquire().await.expect("try to acquire");
-            assert!(again.is_none(), "one of the clients must hold name {name}");
+            assert!(again.is_err(), "one of the clients must hold name {name}");
         }
         for lease in held {
             lease.release().await;

@@ -79,7 +79,7 @@ fn held_names_do_not_collide(target: &Target<'_>) {
         for ((name, lease), free) in names.iter().zip(&leases).zip(free) {
             let other_lease =
                 other.lock(name).ttl(seconds(300)).try_acquire().await.expect("store responds");
-            assert_eq!(other_lease.is_some(), free, "{name:?}");
+            assert_eq!(other_lease.is_ok(), free, "{name:?}");
             assert_eq!(lease.is_held(), !free, "{name:?}");
         }
     });

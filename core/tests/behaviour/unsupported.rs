@@ -87,7 +87,7 @@ async fn atomic_batch_is_rejected(fixture: &Fixture<'_>) {
     assert_unsupported(open(fixture).try_acquire(&requests, BatchMode::Atomic).await);
     let client = &fixture.clients[0];
     let both = client.multi_lock(["x", "y"].map(|name| client.lock(name)));
-    assert!(both.try_acquire().await.expect("a response").is_some());
+    assert!(both.try_acquire().await.expect("a response").is_ok());
 }
 
 async fn fencing_token_is_rejected(fixture: &Fixture<'_>) {

@@ -25,7 +25,7 @@ pub fn acquire(client: &Client, name: &str, ttl: Duration) -> Lease {
 
 #[track_caller]
 pub fn is_busy(client: &Client, name: &str) -> bool {
-    block_on(client.lock(name).ttl(TTL).try_acquire()).expect("a response").is_none()
+    block_on(client.lock(name).ttl(TTL).try_acquire()).expect("a response").is_err()
 }
 
 /// Starts a process that acquires `name`, and returns it with its fencing token.

@@ -166,7 +166,7 @@ fn semaphore_resize_survives_reboot() {
     let permit =
         || block_on(client.semaphore("slots", 10).permits(1).try_acquire()).expect("try_acquire");
     let first = permit();
-    assert!(first.is_some() && permit().is_none(), "the capacity should be 1, not 10");
+    assert!(first.is_ok() && permit().is_err(), "the capacity should be 1, not 10");
 }
 
 /// Both paths reach one database, and its side files are created next to the symlink's target.
@@ -181,9 +181,9 @@ fn dangling_symlink_is_followed() {
         .acquire_blocking()
         .expect("the database is created");
     let other = client(&file).expect("create a client");
-    assert!(block_on(other.lock("x").try_acquire()).expect("request succeeds").is_none());
+    assert!(block_on(other.lock("x").try_acquire()).expect("request succeeds").is_err());
     block_on(lease.release());
-    assert!(block_on(other.lock("x").try_acquire()).expect("request succeeds").is_some());
+    assert!(block_on(other.lock("x").try_acquire()).expect("request succeeds").is_ok());
     assert!(!dir.path().join("link.db-flock").exists());
 }
 

@@ -421,9 +421,9 @@ class LogLevel(StrEnum):
 
     #: A retry, or a failure without consequences.
     DEBUG = "debug"
-    #: A choice that the library made.
+    #: A choice that the library made, or a fault that it has handled or reported to the caller.
     INFO = "info"
-    #: A failed renewal, a reconnect, a lost lease or a deadlock.
+    #: A problem of which no caller is told, such as a lost lease without a listener or a long wait.
     WARN = "warn"
     #: A failure of a listener or of the audit log.
     ERROR = "error"
@@ -450,6 +450,8 @@ class LostReason(StrEnum):
     SHUTDOWN = "shutdown"
     #: It was degraded, and the store is available again.
     STORE_RECOVERED = "store_recovered"
+    #: The lock's Redis key has a value that leasehold did not write, such as the application's own data.
+    OVERWRITTEN = "overwritten"
 
 
 @dataclass(frozen=True, slots=True)

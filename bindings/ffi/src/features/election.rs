@@ -62,7 +62,7 @@ impl Acquisition for Campaign {
         let campaign = client.election(&self.lock.name).campaign().value(self.value.0);
         let campaign = campaign.with_options(self.lock.options(client.defaults())?);
         let leadership = match self.try_only {
-            Some(true) => campaign.try_acquire().await?,
+            Some(true) => campaign.try_acquire().await?.ok(),
             _ => Some(campaign.acquire().await?),
         };
         Ok(leadership.map(LeaseHandle::new))

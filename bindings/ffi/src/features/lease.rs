@@ -87,6 +87,8 @@ pub(super) enum LostReason {
     Shutdown,
     /// It was degraded, and the store is available again.
     StoreRecovered,
+    /// The lock's Redis key has a value that leasehold did not write, such as the application's own data.
+    Overwritten,
 }
 
 impl LostReason {
@@ -103,6 +105,7 @@ impl LostReason {
             Core::Forked => Self::Forked,
             Core::Shutdown => Self::Shutdown,
             Core::StoreRecovered => Self::StoreRecovered,
+            Core::Overwritten => Self::Overwritten,
             _ => return None,
         })
     }

@@ -59,7 +59,7 @@ impl Handle {
         if self.find::<Batcher>().is_some() {
             Operation::acquire(self.scope(), acquire_in_batch(self.clone(), lock, call.try_only))
         } else if call.try_only {
-            let lease = lock.try_acquire().map_ok(|lease| lease.map(LeaseHandle::from));
+            let lease = lock.try_acquire().map_ok(|lease| lease.ok().map(LeaseHandle::from));
             Operation::acquire(self.scope(), lease)
         } else {
             Operation::acquire(self.scope(), lock.acquire().map_ok(|lease| Some(lease.into())))
@@ -74,7 +74,7 @@ async fn acquire_in_batch(
 ) -> Result<Option<LeaseHandle>> {
     let batcher = handle.get::<Batcher>()?;
     let lease = if try_only {
-        batcher.try_acquire(lock).await?
+        batcher.try_acquire(lock).await?.ok()
     } else {
         Some(batcher.acquire(lock).await?)
     };

@@ -5,6 +5,7 @@ use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex, Weak};
 
 use leasehold::Result;
+use leasehold::observability::CALLS_TARGET;
 use leasehold::raw::sys::ForkSafeOnce;
 use macro_rules_attribute::apply;
 use tracing::field::Field;
@@ -31,9 +32,9 @@ static SUBSCRIBERS: ForkSafeOnce<Subscribers> = ForkSafeOnce::new();
 enum LogLevel {
     /// A retry, or a failure without consequences.
     Debug,
-    /// A choice that the library made.
+    /// A choice that the library made, or a fault that it has handled or reported to the caller.
     Info,
-    /// A failed renewal, a reconnect, a lost lease or a deadlock.
+    /// A problem of which no caller is told, such as a lost lease without a listener or a long wait.
     Warn,
     /// A failure of a listener or of the audit log.
     Error,
@@ -71,7 +72,9 @@ struct Forwarder;
 
 impl tracing::Subscriber for Forwarder {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && metadata.target().starts_with("leasehold")
+        // Forwarding an event for each call would cost more than the call.
+        let target = metadata.target();
+        metadata.is_event() && target.starts_with("leasehold") && target != CALLS_TARGET
     }
 
     fn event(&self, event: &Event<'_>) {

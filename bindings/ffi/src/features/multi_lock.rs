@@ -37,7 +37,7 @@ impl Acquisition for AcquireAll {
             locks = locks.wait(wait.parse("wait")?);
         }
         let leases = match self.try_only {
-            Some(true) => locks.try_acquire().await?,
+            Some(true) => locks.try_acquire().await?.ok(),
             _ => Some(locks.acquire().await?),
         };
         Ok(leases.map(LeaseHandle::new))

@@ -363,9 +363,9 @@ public struct LogEvent: Sendable, Hashable {
 public enum LogLevel: String, Sendable, CaseIterable {
     /// A retry, or a failure without consequences.
     case debug = "debug"
-    /// A choice that the library made.
+    /// A choice that the library made, or a fault that it has handled or reported to the caller.
     case info = "info"
-    /// A failed renewal, a reconnect, a lost lease or a deadlock.
+    /// A problem of which no caller is told, such as a lost lease without a listener or a long wait.
     case warn = "warn"
     /// A failure of a listener or of the audit log.
     case error = "error"
@@ -391,6 +391,8 @@ public enum LostReason: String, Sendable, CaseIterable {
     case shutdown = "shutdown"
     /// It was degraded, and the store is available again.
     case storeRecovered = "store_recovered"
+    /// The lock's Redis key has a value that leasehold did not write, such as the application's own data.
+    case overwritten = "overwritten"
 }
 
 /// One metric, with all of its series.

@@ -15,6 +15,7 @@ use super::Precondition;
 use super::backlog::{Backlogs, Place};
 use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
+use super::long_wait::WarningLimit;
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
 use crate::lease::{ClientContext, EnterResult, Scope};
 use crate::observability::{Call, DeadlockStats, Trace};
@@ -37,6 +38,8 @@ pub(crate) struct LockSpec {
     pub(crate) options: Arc<LockOptions>,
     pub(crate) trace: Option<Trace>,
     pub(crate) precondition: Option<Arc<dyn Precondition>>,
+    /// Whether the caller is meant to wait for long, so that doing so is not worth a warning.
+    pub(crate) is_standby: bool,
     /// Present once the call has begun.
     pub(crate) call: Option<Arc<Call>>,
 }
@@ -49,6 +52,7 @@ pub(crate) struct Acquirer {
     pub(super) deadlocks: DeadlockCounters,
     /// Permits to look up the holder for a timeout error or a span.
     pub(super) lookups: Semaphore,
+    pub(super) warnings: WarningLimit,
     /// Grants degraded leases. Created for the first one.
     pub(super) local: OnceLock<Arc<Self>>,
 }
@@ -62,6 +66,7 @@ impl Acquirer {
             cohorts: Arc::default(),
             deadlocks,
             lookups: Semaphore::new(MAX_CONCURRENT_LOOKUPS),
+            warnings: WarningLimit::default(),
             local: OnceLock::new(),
         }
     }
@@ -111,8 +116,8 @@ impl Attempt {
         if spec.options.on_unavailable == OnUnavailable::Wait || !self.breaker.is_open() {
             self.await_cleanup(&spec.name, deadline).await;
         }
-        let result =
-            self.while_admitted(spec.options.owner, self.acquire_until(spec, deadline)).await;
+        let acquire = self.while_admitted(spec.options.owner, self.acquire_until(spec, deadline));
+        let Err(result) = run_unless(acquire, self.watch_wait(spec)).await;
         if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Timeout) {
             return Err(Box::pin(self.timeout_error(&spec.name, spec.options.wait)).await);
         }

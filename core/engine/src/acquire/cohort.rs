@@ -506,7 +506,7 @@ mod tests {
                 let lock = client.lock(index.to_string()).fair(false);
                 let lease = lock.clone().acquire().await.unwrap();
                 assert_eq!(names(), 1);
-                assert!(lock.clone().try_acquire().await.unwrap().is_none());
+                assert!(lock.clone().try_acquire().await.unwrap().is_err());
                 let full = lock.clone().max_queue(0).acquire().await.unwrap_err();
                 assert_eq!(full.kind(), ErrorKind::QueueFull);
                 {

@@ -220,7 +220,7 @@ async fn record_deadlock(acquirer: &Acquirer, cycle: &[Edge]) {
     let waits = waits.and_then(Result::ok).unwrap_or_default().max(cycle.len() as u64);
     acquirer.deadlocks.max_blocked_waiters.fetch_max(waits, Ordering::Relaxed);
     let name = &cycle[0].wait.name;
-    tracing::warn!(%name, owners = cycle.len(), waits, "deadlock detected; failing this wait");
+    tracing::info!(%name, owners = cycle.len(), waits, "deadlock detected; failing this wait");
 }
 
 /// Returns the total number of waiters for the locks in `cycle`.

@@ -5,6 +5,7 @@ mod attempt;
 mod backlog;
 mod cohort;
 mod deadlock;
+mod long_wait;
 mod multi;
 mod observed;
 mod outage;

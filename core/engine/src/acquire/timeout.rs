@@ -7,7 +7,7 @@ use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::store::{InspectQuery, LockInfo};
 use crate::sys::BootTime;
-use crate::{Error, ErrorKind, Name};
+use crate::{ClientInfo, Error, ErrorKind, Name};
 
 /// How long a timed-out call may spend removing its queue entry and looking up the holder.
 const CLEANUP_TIMEOUT: Duration = Duration::from_millis(50);
@@ -22,7 +22,7 @@ impl Attempt {
         // Other clients should not see the waiter once its caller has seen the timeout.
         self.await_cleanup(name, deadline).await;
         let lock = self.look_up(name, deadline).await;
-        let details = lock.as_ref().map(describe).unwrap_or_default();
+        let details = lock.as_ref().map(|lock| describe_holder(lock, 0)).unwrap_or_default();
         let message = match wait {
             WaitTimeout::After(wait) => {
                 // A multi-lock passes what is left of its wait.
@@ -44,21 +44,43 @@ impl Attempt {
     }
 }
 
-fn describe(lock: &LockInfo) -> String {
+/// Returns a clause about the holder and the waiters, which starts with a comma, or an empty string.
+/// `own_waiters` is 1 if the caller is still in the queue.
+pub(super) fn describe_holder(lock: &LockInfo, own_waiters: u64) -> String {
     let Some(client) = lock.holder.as_ref().map(|holder| &holder.client_info) else {
         return String::new();
     };
-    // Both come from the store, and must not break the line.
-    let mut holder = match client.pid {
-        0 => "another library".to_owned(),
-        pid => format!("{} (pid {pid})", client.host.escape_debug()),
-    };
-    if client.pid != 0 && !client.note.is_empty() {
-        holder += &format!(" for {:?}", client.note);
-    }
+    let mut holder = describe_client(client);
     if lock.holder_count > 1 {
         holder += &format!(" and {} more", lock.holder_count - 1);
     }
-    let plural = if lock.waiter_count == 1 { "" } else { "s" };
-    format!(", held by {holder}; {} other waiter{plural}", lock.waiter_count)
+    let others = lock.waiter_count.saturating_sub(own_waiters);
+    let plural = if others == 1 { "" } else { "s" };
+    format!(", held by {holder}; {others} other waiter{plural}")
+}
+
+/// The fields come from the store, and must not break the line.
+fn describe_client(client: &ClientInfo) -> String {
+    let ClientInfo { host, pid, language, since, note, .. } = client;
+    if since.is_none() {
+        // The note is the store's own, and says what it has found.
+        return if note.is_empty() {
+            "another library".to_owned()
+        } else {
+            note.replace(char::is_control, " ")
+        };
+    }
+    // A browser or an edge runtime has neither a host name nor a process id.
+    let mut holder = if host.is_empty() {
+        format!("a {} client", language.escape_debug())
+    } else {
+        host.escape_debug().to_string()
+    };
+    if *pid != 0 {
+        holder += &format!(" (pid {pid})");
+    }
+    if !note.is_empty() {
+        holder += &format!(" for {note:?}");
+    }
+    holder
 }

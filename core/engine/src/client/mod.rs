@@ -321,7 +321,7 @@ impl Client {
         let result =
             context.request(BootTime::NEVER, context.store.force_release(&name, options)).await;
         if let Ok(ForceReleaseResult::Released { fencing_token, .. }) = &result {
-            tracing::warn!(%name, fencing_token, reason = options.reason, "lease force-released");
+            tracing::info!(%name, fencing_token, reason = options.reason, "lease force-released");
             context.monitor.force_released(&name, *fencing_token, &options.reason);
         }
         audit.end(result, |result| match result {

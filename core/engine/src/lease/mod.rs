@@ -59,14 +59,15 @@ pub(crate) trait Successors: Send + Sync {
 
 /// One grant of a lock, from acquisition until release or loss.
 ///
-/// Dropping a lease releases it in the background. Before the process exits, await
-/// [`release`](Self::release) or call [`release_all`](crate::release_all). Otherwise the next
-/// holder may have to wait for the ttl.
+/// Dropping a lease releases it in the background. If the process exits meanwhile, it waits for up to a
+/// second for that release. A lease that is never dropped, as after [`std::process::exit`], is left to
+/// expire unless the process calls [`release_all`](crate::release_all).
 ///
 /// A lease is valid until a local deadline, which each renewal extends. [`is_held`](Self::is_held)
 /// compares the deadline with the clock on every call, so it is correct even right after the
 /// process was paused. Pass the [`fencing_token`](Self::fencing_token) with every write to the
-/// protected resource.
+/// protected resource. A loss is logged as a warning, unless a task or a listener [waits](Self::lost)
+/// for it.
 ///
 /// ```
 /// # fn write_row(_: u32, _: u64) {}
@@ -345,7 +346,7 @@ impl Lease {
         if self.inner.forked() {
             return LostReason::Forked;
         }
-        let reason = self.inner.state.lost().await;
+        let reason = self.inner.state.holder_awaits_loss().await;
         if self.is_released() {
             std::future::pending::<()>().await;
         }
@@ -361,7 +362,17 @@ impl Lease {
         if self.inner.forked() {
             listener(LostReason::Forked);
         } else {
-            self.inner.state.on_lost(Some(Arc::clone(&self.inner.released)), listener);
+            self.inner.state.notify_holder(Arc::clone(&self.inner.released), listener);
+        }
+    }
+
+    /// Like [`on_lost`](Self::on_lost), for clean-up that does not tell the holder's code of the loss.
+    #[doc(hidden)]
+    pub fn after_loss(&self, clean_up: impl FnOnce(LostReason) + Send + 'static) {
+        if self.inner.forked() {
+            clean_up(LostReason::Forked);
+        } else {
+            self.inner.state.on_lost(Some(Arc::clone(&self.inner.released)), clean_up);
         }
     }
 
@@ -403,6 +414,7 @@ impl Lease {
 
     /// Makes [`release_all`](crate::release_all) skip this lease, so that it expires
     /// after the process exits. Use it if the holder is a thread that may still be working at exit.
+    #[doc(hidden)]
     pub fn expire_at_exit(&self) {
         if !self.inner.forked() {
             self.inner.state.set_expires_at_exit();

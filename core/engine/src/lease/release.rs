@@ -220,7 +220,7 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
             if let Some(Err(error)) = failed {
                 let name = &leases[0].name;
                 let locks = leases.len();
-                tracing::warn!(%name, locks, %error, "release failed; retrying");
+                tracing::info!(%name, locks, %error, "release failed; retrying");
             }
             return smallvec![ReleaseStatus::Pending; leases.len()];
         }
@@ -252,7 +252,8 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
             Some(RenewResponse::Lost(reason)) => reason,
             _ => LostReason::Expired,
         };
-        tracing::warn!(name = %leases[index].name, %reason, "lease was lost before its release");
+        let advice = reason.advice();
+        tracing::warn!(name = %leases[index].name, %reason, "lease was lost before its release{advice}");
         statuses[index] = ReleaseStatus::Lost(reason);
     }
     statuses

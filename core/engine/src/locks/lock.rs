@@ -39,7 +39,24 @@ pub struct Lock {
     precondition: Option<Arc<dyn Precondition>>,
     /// Overrides the client's tracer.
     tracer: Option<Arc<dyn Tracer>>,
+    is_standby: bool,
 }
+
+/// The outcome of a call that does not wait, if another holder has the lock.
+///
+/// It is the error of a `Result` rather than `None`, so that the compiler warns about a caller that
+/// goes on without looking at the outcome:
+///
+/// ```compile_fail
+/// #![deny(unused_must_use)]
+/// async fn clean_up(client: leasehold::Client) -> leasehold::Result<()> {
+///     client.lock("cleanup").try_acquire().await?;
+///     Ok(())
+/// }
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the lock is busy")]
+pub struct Busy;
 
 impl Lock {
     pub(crate) fn new(client: Client, name: Result<Name>) -> Self {
@@ -53,11 +70,19 @@ impl Lock {
             usage: None,
             precondition: None,
             tracer: None,
+            is_standby: false,
         }
     }
 
     pub(crate) fn mode(mut self, mode: LockMode) -> Self {
         self.mode = mode;
+        self
+    }
+
+    /// Declares that the caller is meant to wait for long, as a candidate of an election is.
+    #[cfg(feature = "recipes")]
+    pub(crate) fn standby(mut self) -> Self {
+        self.is_standby = true;
         self
     }
 
@@ -83,8 +108,8 @@ impl Lock {
         self
     }
 
-    /// Sets how long to wait for a busy lock. Default: forever. Zero tries once, without joining
-    /// the queue.
+    /// Sets how long to wait for a busy lock. Default: forever, with a warning in the log after 10 s.
+    /// Zero tries once, without joining the queue.
     pub fn wait(mut self, limit: Duration) -> Self {
         self.options_mut().wait =
             if limit.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(limit) };
@@ -210,14 +235,24 @@ impl Lock {
         Ok(lease.into_degraded())
     }
 
-    /// Acquires the lock without waiting. Returns `None` if it is busy.
+    /// Acquires the lock without waiting. The inner result is [`Busy`] if another holder has it.
+    ///
+    /// ```
+    /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
+    /// # let client = leasehold::connect("memory://")?;
+    /// match client.lock("cleanup").try_acquire().await? {
+    ///     Ok(lease) => println!("cleaning up under {}", lease.name()),
+    ///     Err(leasehold::Busy) => println!("another process is cleaning up"),
+    /// }
+    /// # Ok(()) }) }
+    /// ```
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name or option, or any store error.
-    pub async fn try_acquire(mut self) -> Result<Option<Lease>> {
+    pub async fn try_acquire(mut self) -> Result<Result<Lease, Busy>> {
         self.options_mut().wait = WaitTimeout::NoWait;
         let (attempt, mut spec, usage) = self.begin()?;
-        Ok(attempt.acquire_one(&mut spec).await?.map(|lease| lease.counted(usage)))
+        Ok(attempt.acquire_one(&mut spec).await?.map(|lease| lease.counted(usage)).ok_or(Busy))
     }
 
     /// Acquires the lock, runs `body`, and releases the lock.
@@ -342,8 +377,8 @@ impl Lock {
             return Err(local_unsupported(&name, "requires an exclusive lock with fair=true"));
         }
         let trace = self.tracer.as_ref().or(self.client.tracer()).and_then(Trace::current);
-        let Self { mode, options, precondition, .. } = self;
-        Ok(LockSpec { name, mode, options, trace, precondition, call: None })
+        let Self { mode, options, precondition, is_standby, .. } = self;
+        Ok(LockSpec { name, mode, options, trace, precondition, is_standby, call: None })
     }
 }
 

@@ -7,7 +7,7 @@ mod semaphore;
 
 use crate::{Client, Name};
 
-pub use lock::Lock;
+pub use lock::{Busy, Lock};
 pub use multi_lock::{MultiLease, MultiLock};
 pub use rwlock::RwLock;
 pub use semaphore::Semaphore;

@@ -9,7 +9,7 @@ use crate::lease::{Scope, release_together};
 use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
 use crate::{
-    Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result,
+    Busy, Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result,
 };
 
 /// A group of locks that are acquired together or not at all, created by [`Client::multi_lock`].
@@ -74,13 +74,13 @@ impl MultiLock {
         }
     }
 
-    /// Acquires all locks without waiting. Returns `None`, and holds nothing, if any is busy.
+    /// Acquires all locks without waiting. The inner result is [`Busy`] if any is busy, and nothing is then held.
     ///
     /// # Errors
     /// The errors of [`acquire`](Self::acquire), except for `Timeout`.
-    pub async fn try_acquire(mut self) -> Result<Option<MultiLease>> {
+    pub async fn try_acquire(mut self) -> Result<Result<MultiLease, Busy>> {
         self.wait = WaitTimeout::NoWait;
-        self.acquire_all().await
+        Ok(self.acquire_all().await?.ok_or(Busy))
     }
 
     /// Tries to acquire each lock independently, without waiting.

@@ -14,7 +14,7 @@ use crate::{Lock, Result};
 /// let client = leasehold::connect("memory://")?;
 /// let slots = client.semaphore("slots", 10);
 /// let (light, heavy) = (slots.permits(2).await?, slots.permits(8).await?);
-/// assert!(slots.permits(1).try_acquire().await?.is_none());
+/// assert!(slots.permits(1).try_acquire().await?.is_err());
 /// # heavy.release().await; drop(light);
 /// # Ok(()) }) }
 /// ```
@@ -63,7 +63,7 @@ impl Semaphore {
     /// let both = slots.permits(2).await?;
     /// slots.resize(3).await?;
     /// let third = slots.permits(1).await?;
-    /// assert!(client.semaphore("slots", 3).permits(1).try_acquire().await?.is_none());
+    /// assert!(client.semaphore("slots", 3).permits(1).try_acquire().await?.is_err());
     /// # third.release().await; drop(both);
     /// # Ok(()) }) }
     /// ```

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use tokio::sync::SetOnce;
+
 use super::counters::{Outcome, Sample};
 use super::ledger::Key;
 use super::monitor::lease_event;
@@ -13,6 +15,10 @@ use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
 use crate::sys::wall_time;
 use crate::{Error, LostReason, Name};
+
+/// The `tracing` target of the event for each acquire and release. These are emitted in the caller's task,
+/// and so in its span.
+pub const CALLS_TARGET: &str = "leasehold::calls";
 
 /// What a call and its lease have in common.
 #[derive(Clone)]
@@ -60,7 +66,7 @@ impl Subject {
 /// One call to acquire one lock. If it is dropped without a result, it counts as cancelled.
 pub(crate) struct Call {
     subject: ForkLocal<Subject>,
-    queued: AtomicBool,
+    queued: SetOnce<()>,
     finished: AtomicBool,
     blocker: OnceLock<TraceParent>,
 }
@@ -79,7 +85,12 @@ impl Call {
 
     /// Records that the call has to wait for another holder.
     pub(crate) fn set_queued(&self) {
-        self.queued.store(true, Ordering::Relaxed);
+        let _ = self.queued.set(());
+    }
+
+    /// Completes once the call has had to wait for another holder.
+    pub(crate) async fn queued(&self) {
+        self.queued.wait().await;
     }
 
     /// Returns whether the call's span will be exported, and has no link to the holder yet.
@@ -122,7 +133,7 @@ impl Call {
         }
         let Subject { monitor, name, since, .. } = &*self.subject;
         let now = monitor.env.now();
-        let queued = self.queued.load(Ordering::Relaxed);
+        let queued = self.queued.initialized();
         let duration = now.since(*since);
         let sample = Sample::Call { outcome, queued, duration };
         self.subject.record(sample, outcome != Outcome::Acquired, now);
@@ -134,15 +145,16 @@ impl Call {
             Outcome::Cancelled => (None, "cancelled"),
             Outcome::Failed(_) => (None, "failed"),
         };
+        let token = issued_token(fencing_token);
+        tracing::debug!(target: CALLS_TARGET, %name, fencing_token = token, ?duration, outcome = label, "acquire finished");
         let message = || error.map(|error| error.message().to_owned());
         if let Some(kind) = kind {
             let event = || lease_event(kind, name, fencing_token);
             monitor.publish(|| Event { duration: Some(duration), detail: message(), ..event() });
         }
         if let Some((trace, span)) = self.subject.span(SpanKind::Acquire, label, now) {
-            let fencing_token = issued_token(fencing_token);
             let blocker = self.blocker.get().cloned();
-            trace.record(Span { fencing_token, error: message(), blocker, ..span });
+            trace.record(Span { fencing_token: token, error: message(), blocker, ..span });
         }
         now
     }
@@ -170,6 +182,8 @@ impl Hold {
         let (duration, is_first) = self.end(None);
         let Subject { monitor, name, .. } = &self.subject;
         if is_first {
+            let fencing_token = issued_token(self.fencing_token);
+            tracing::debug!(target: CALLS_TARGET, %name, fencing_token, ?duration, "lock released");
             let event = || lease_event(EventKind::Released, name, self.fencing_token);
             monitor.publish(|| Event { duration: Some(duration), ..event() });
         }

@@ -33,6 +33,7 @@ mod trace;
 pub use self::opentelemetry::OpenTelemetry;
 pub(crate) use audit::{Audit, AuditTarget};
 pub use audit::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
+pub use call::CALLS_TARGET;
 pub(crate) use call::{Call, Hold};
 pub use events::{Event, EventKind, Events};
 #[cfg(feature = "native")]

@@ -19,7 +19,7 @@ use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::sys::BootTime;
 use crate::sys::ForkSafeOnce;
-use crate::{Client, Error, ErrorKind, Lease, Lock, MultiLock, Result};
+use crate::{Busy, Client, Error, ErrorKind, Lease, Lock, MultiLock, Result};
 
 /// Sends the acquires of concurrent callers to the store as one request.
 ///
@@ -89,19 +89,19 @@ impl Batcher {
         Ok(Self { inner: Arc::new(Inner { client, size, flush_interval, pending }) })
     }
 
-    /// Acquires `lock` if it is free when the batch is sent. Returns `None` if it is busy. Dropping
-    /// the future releases anything that it acquired.
+    /// Acquires `lock` if it is free when the batch is sent. Otherwise the inner result is [`Busy`].
+    /// Dropping the future releases anything that it acquired.
     ///
     /// # Errors
     /// The errors of [`Lock::try_acquire`], and [`InvalidInput`](ErrorKind::InvalidInput) if the
     /// lock belongs to another client. An invalid request does not affect the rest of its batch.
-    pub async fn try_acquire(&self, lock: Lock) -> Result<Option<Lease>> {
+    pub async fn try_acquire(&self, lock: Lock) -> Result<Result<Lease, Busy>> {
         let spec = lock.clone().into_spec_for(&self.inner.client)?;
         // Only the single-lock path implements reentrancy and local hand-off.
         if spec.options.owner.is_some() || !spec.options.fair {
             return lock.try_acquire().await;
         }
-        self.inner.collect(spec).await
+        Ok(self.inner.collect(spec).await?.ok_or(Busy))
     }
 
     /// Acquires `lock`. If it is busy when the batch is sent, waits in the lock's queue as its
@@ -134,11 +134,11 @@ impl Batcher {
         };
         let result = timeout_at(&env, deadline, self.try_acquire(lock.clone())).await;
         match result {
-            Some(Ok(Some(lease))) => return Ok(lease),
+            Some(Ok(Ok(lease))) => return Ok(lease),
             // The single acquire below retries for as long as the caller waits.
             Some(Err(error)) if error.kind() == ErrorKind::StoreUnavailable && may_retry() => {}
             Some(Err(error)) => return Err(error),
-            Some(Ok(None)) => {}
+            Some(Ok(Err(Busy))) => {}
             None => return Err(attempt.wait_expired(&spec.name)),
         }
         match wait {

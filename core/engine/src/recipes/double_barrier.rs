@@ -163,7 +163,7 @@ impl DoubleBarrier {
         // members do not have to wait for the permit to expire.
         let kv_client = guard.kv_client.clone();
         let member_id = guard.lease.stored_token();
-        guard.lease.on_lost({
+        guard.lease.after_loss({
             let name = name.clone();
             move |reason| {
                 leave_in_background(

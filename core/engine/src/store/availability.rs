@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::options::REQUEST_TIMEOUT;
+use crate::options::{LONG_WAIT, REQUEST_TIMEOUT};
 use crate::runtime::{Backoff, timeout_at};
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Name, OnUnavailable, Result, RetryPolicy};
@@ -52,6 +52,8 @@ struct State {
     connect_timeout: Duration,
     /// Present if requests were sent after the last response.
     unanswered: Option<Unanswered>,
+    /// Whether a warning has been written since the last response.
+    has_warned: bool,
 }
 
 struct Unanswered {
@@ -152,6 +154,7 @@ impl Availability {
         let mut state = self.state();
         state.reached |= success;
         state.unanswered = None;
+        state.has_warned = false;
     }
 
     /// Whether any request of this client has ever succeeded.
@@ -275,8 +278,11 @@ impl Retry {
         if error.kind() != ErrorKind::StoreUnavailable || !may_retry {
             return Err(error);
         }
-        if first_sent.is_some() && waits && !availability.was_reached() {
-            // The URL may be wrong, and this call will not say so for a while.
+        // If the store was never reached, the URL may be wrong, and this call will not say so for a while.
+        let seems_to_hang =
+            !availability.was_reached() || (deadline == BootTime::NEVER && elapsed >= LONG_WAIT);
+        if waits && seems_to_hang && !std::mem::replace(&mut availability.state().has_warned, true)
+        {
             tracing::warn!(%name, %error, "the store is unavailable; waiting for it to start or fail over");
         }
         tracing::debug!(%name, %error, "the store is unavailable; retrying");

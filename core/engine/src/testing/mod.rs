@@ -1,6 +1,8 @@
 //! An in-memory store for testing code that uses locks.
 
 mod clock;
+#[cfg(feature = "native")]
+mod paused;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +19,8 @@ use clock::TestClock;
 /// An in-memory store whose clock can be advanced, and whose failures can be simulated.
 ///
 /// Its clients run the same code as in production. Time passes normally, and
-/// [`advance`](Self::advance) skips ahead.
+/// [`advance`](Self::advance) skips ahead. A store that is created while tokio's clock is paused, as in
+/// `#[tokio::test(start_paused = true)]`, follows that clock, so waits take no real time.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -43,6 +46,8 @@ impl TestStore {
     /// [`Internal`](crate::ErrorKind::Internal) if the library's threads cannot be started.
     pub fn new() -> Result<Self> {
         let real = crate::runtime::default_env()?;
+        #[cfg(feature = "native")]
+        let real = paused::follow_paused_clock(real);
         let clock = TestClock::start(real.clone());
         let env = Env::new(clock.clone(), real.random(), clock.clone()).for_test_store();
         // The runtime's tasks refer to the clock, so the store's state decides when they end.

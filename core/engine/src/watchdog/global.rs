@@ -8,10 +8,13 @@ use crate::Result;
 use crate::runtime::{block_on, default_env};
 use crate::sys::ForkSafeOnce;
 
-static SHARED: ForkSafeOnce<Runtime> = ForkSafeOnce::new();
+pub(super) static SHARED: ForkSafeOnce<Runtime> = ForkSafeOnce::new();
 
 pub(crate) fn shared_runtime() -> Result<Arc<Runtime>> {
-    SHARED.get_or_try_init(|| default_env().map(Runtime::new))
+    SHARED.get_or_try_init(|| {
+        super::exit::register_hook();
+        default_env().map(Runtime::new)
+    })
 }
 
 /// Releases all leases of this process. Call it before the process exits.

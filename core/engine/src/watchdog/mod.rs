@@ -4,6 +4,8 @@
 mod attempts;
 mod breaker;
 #[cfg(feature = "native")]
+mod exit;
+#[cfg(feature = "native")]
 mod global;
 mod holder;
 mod listeners;

@@ -139,6 +139,13 @@ impl Reaper {
         InFlightGuard(Arc::clone(&self.shared), address(store))
     }
 
+    /// Returns false if no release is in flight. It never blocks, because Windows ends all other threads
+    /// before it runs a library's exit hook.
+    #[cfg(feature = "native")]
+    pub(super) fn may_be_busy(&self) -> bool {
+        !self.shared.in_flight.try_lock().is_ok_and(|in_flight| in_flight.is_empty())
+    }
+
     /// Waits until no release is in flight for `store`, or for any store. Returns false at `until`.
     pub(crate) async fn idle(&self, store: Option<&Arc<dyn Store>>, until: BootTime) -> bool {
         let is_idle = || match store {

@@ -82,15 +82,32 @@ impl Watchdog {
 
     /// Reports a lease as lost. Returns false if it had ended already.
     pub(crate) fn lose(&self, lease: &LeaseState, reason: LostReason) -> bool {
-        self.unregister(lease);
+        // The holder's own check of the deadline may have marked the loss, but it logs nothing.
+        let was_watched = lock(&self.schedule).remove(&lease.id()).is_some();
+        let is_received = lease.has_receiver();
         let lost = lease.mark_lost(reason);
         lease.report_loss();
-        if lost && reason != LostReason::Shutdown {
-            let name = lease.lease_ref().name.clone();
-            let fencing_token = lease.fencing_token();
-            self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost"));
+        if was_watched && let Some(reason) = lease.recorded_loss() {
+            self.log_loss(lease, reason, is_received);
         }
         lost
+    }
+
+    /// A loss is a warning if the holder may go on without knowing of it.
+    fn log_loss(&self, lease: &LeaseState, reason: LostReason, is_received: bool) {
+        if reason == LostReason::Shutdown {
+            return;
+        }
+        let name = lease.lease_ref().name.clone();
+        let fencing_token = lease.fencing_token();
+        let advice = reason.advice();
+        self.env.log(move || {
+            if is_received {
+                tracing::info!(%name, fencing_token, %reason, "lease lost{advice}");
+            } else {
+                tracing::warn!(%name, fencing_token, %reason, "lease lost, and nothing listens for that{advice}");
+            }
+        });
     }
 
     /// Reports a lease that the store no longer has. A session store still needs its release, because
@@ -222,8 +239,7 @@ impl Watchdog {
             Some(Ok(responses)) => responses,
             Some(Err(error)) => {
                 availability.report(error.kind() != ErrorKind::StoreUnavailable);
-                let leases = requests.len();
-                self.env.log(move || tracing::warn!(%error, leases, "renewal failed; retrying"));
+                self.log_failed_renewal(&leases, error);
                 Vec::new()
             }
             None => {
@@ -241,6 +257,19 @@ impl Watchdog {
             availability.report(true);
         }
         self.on_responses(&leases, sent, &requests, &responses);
+    }
+
+    /// A single failure is harmless: the server may only have closed an idle connection.
+    fn log_failed_renewal(&self, leases: &[Arc<LeaseState>], error: Error) {
+        let is_repeated = leases.iter().any(|lease| lease.is_unreachable());
+        let leases = leases.len();
+        self.env.log(move || {
+            if is_repeated {
+                tracing::warn!(%error, leases, "renewal failed again; retrying");
+            } else {
+                tracing::info!(%error, leases, "renewal failed; retrying");
+            }
+        });
     }
 
     /// Applies the responses to renewals that were sent at `sent`. A missing response is a failure.

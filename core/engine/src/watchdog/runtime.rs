@@ -22,6 +22,7 @@ pub struct Runtime {
     pub(crate) reaper: Reaper,
     clients: Mutex<Vec<Weak<AttemptTracker>>>,
     is_shut_down: AtomicBool,
+    has_given_up: AtomicBool,
 }
 
 impl Runtime {
@@ -36,6 +37,7 @@ impl Runtime {
             reaper,
             clients: Mutex::default(),
             is_shut_down: AtomicBool::new(false),
+            has_given_up: AtomicBool::new(false),
         }
     }
 
@@ -87,7 +89,15 @@ impl Runtime {
             self.watchdog.lose(&lease, LostReason::Shutdown);
             self.watchdog.release_in_background(&lease);
         }
-        self.reaper.idle(None, deadline).await
+        let is_idle = self.reaper.idle(None, deadline).await;
+        self.has_given_up.store(!is_idle, Ordering::Release);
+        is_idle
+    }
+
+    /// Returns whether the last call to release everything has timed out. An exit then waits no longer.
+    #[cfg(feature = "native")]
+    pub(super) fn has_given_up(&self) -> bool {
+        self.has_given_up.load(Ordering::Acquire)
     }
 }
 

@@ -4,6 +4,7 @@
 //! which is never held during a call to other code. A forked child must not take it.
 
 use std::ops::Deref;
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub(crate) struct LeaseState {
     owner: Option<Owner>,
     min_hold: Duration,
     validity: Validity,
+    /// The number of the holder's tasks that wait for the loss. A forked child may drop such a task.
+    pub(super) awaiting_loss: AtomicU32,
     details: Mutex<Details>,
 }
 
@@ -54,6 +57,8 @@ pub(super) struct Details {
     monitor: Option<Arc<Monitor>>,
     pub(super) holder: Holder,
     pub(super) listeners: Vec<Listener>,
+    /// Whether one of the holder's tasks has received the loss.
+    pub(super) holder_was_told: bool,
 }
 
 impl Deref for LeaseState {
@@ -90,6 +95,7 @@ impl LeaseState {
             monitor: None,
             holder: Holder::new(options.max_hold),
             listeners: Vec::new(),
+            holder_was_told: false,
         };
         Self {
             id,
@@ -98,6 +104,7 @@ impl LeaseState {
             owner: options.owner,
             min_hold: options.min_hold,
             validity: Validity::new(env, grant.valid_until, hold_deadline),
+            awaiting_loss: AtomicU32::new(0),
             details: Mutex::new(details),
         }
     }

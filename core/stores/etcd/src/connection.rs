@@ -209,7 +209,7 @@ impl Pool {
             state.generation += 1;
             let error = error.clone();
             let next = self.endpoint(state.generation).to_owned();
-            self.env.log(move || tracing::warn!(%error, next, "request failed; reconnecting"));
+            self.env.log(move || tracing::info!(%error, next, "request failed; reconnecting"));
             abandon(state.connection.take());
         }
     }

@@ -14,7 +14,7 @@ use leasehold_engine::{
 };
 use redis::{RedisWrite, ToRedisArgs, Value};
 
-use super::error::{check, unexpected_reply};
+use super::error::{FOREIGN_NOTE, check, unexpected_reply};
 
 pub(crate) fn encode_client(request: &AcquireRequest) -> String {
     ClientRecord::encode(&request.client_info, request.owner)
@@ -175,7 +175,7 @@ pub(super) fn lock_info(name: &Name, reply: &Value) -> Option<(LockInfo, i32)> {
         Value::Int(-2) => {
             (int(holder_count)?, list(holders)?.iter().map(holder).collect::<Option<_>>()?)
         }
-        ttl => (1, vec![HolderInfo::foreign(duration(ttl), "held by another library")]),
+        ttl => (1, vec![HolderInfo::foreign(duration(ttl), FOREIGN_NOTE)]),
     };
     let waiters: Vec<_> = list(waiters)?.iter().map(waiter).collect::<Option<_>>()?;
     let priority = waiters.first().map_or(0, |(_, priority)| *priority);

@@ -6,6 +6,10 @@ use redis::{ServerError, Value};
 const MAX_QUOTED_CHARS: usize = 300;
 /// The code of a reply that the client substitutes for a missing one.
 const UNAVAILABLE: &str = "LEASEHOLD_UNAVAILABLE";
+/// The code of a script's reply that names a key with application data.
+const DATA_KEY: &str = "LEASEHOLD_DATA_KEY";
+/// The note of a holder that is not a leasehold client.
+pub(crate) const FOREIGN_NOTE: &str = "another library (if the key is application data, add the same ?prefix= to the URL of all clients)";
 
 /// The kinds of error reply that the store distinguishes. Each displays as advice for the user.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -145,6 +149,9 @@ pub(super) fn server_error(error: &ServerError, secret: Option<&str>) -> Error {
     if error.code() == UNAVAILABLE {
         return Error::new(ErrorKind::StoreUnavailable, error.details().unwrap_or_default());
     }
+    if error.code() == DATA_KEY {
+        return data_key(error.details().unwrap_or_default());
+    }
     let failure = Failure::classify(error);
     let kind = match failure {
         Failure::ReadOnly | Failure::Busy => ErrorKind::StoreUnavailable,
@@ -172,6 +179,14 @@ pub(super) fn unexpected_reply(operation: &str, reply: &Value) -> Error {
         ErrorKind::StoreFailed,
         format!("unexpected reply from Redis to {operation}: {reply}"),
     )
+}
+
+/// Returns the error for a lock whose `key` no lock library can have written.
+pub(crate) fn data_key(key: &str) -> Error {
+    Error::invalid_input(format!(
+        "cannot lock the Redis key {key:?}, which holds application data: keep the locks apart by \
+         adding ?prefix=myapp:locks: to the URL. All clients must use the same prefix"
+    ))
 }
 
 /// Returns the error for a force release of a key that is not known to be a lock.

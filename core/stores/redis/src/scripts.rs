@@ -1,6 +1,7 @@
 //! Assembles the Lua scripts, and calls them by their SHA-1.
 
 use std::fmt::Display;
+use std::sync::OnceLock;
 
 use leasehold_engine::Result;
 use redis::{Arg, Cmd, RedisWrite, ToRedisArgs, Value};
@@ -16,7 +17,8 @@ const SERVER_CLOCK: &str = "redis.call('TIME')";
 pub(crate) struct Script {
     name: &'static str,
     source: String,
-    sha: String,
+    /// Computed on first use, because an edge worker creates a client for each request.
+    sha: OnceLock<String>,
     /// Whether a call may be repeated after a lost connection without the caller's knowledge.
     resend: bool,
 }
@@ -122,8 +124,11 @@ pub(crate) struct Replies {
 
 impl Script {
     pub(crate) fn new(name: &'static str, parts: &[&str], resend: bool) -> Self {
-        let source = parts.concat();
-        Self { name, sha: redis::Script::new(&source).get_hash().to_owned(), source, resend }
+        Self { name, source: parts.concat(), sha: OnceLock::new(), resend }
+    }
+
+    fn sha(&self) -> &String {
+        self.sha.get_or_init(|| redis::Script::new(&self.source).get_hash().to_owned())
     }
 
     /// Calls the script once per invocation, in one pipeline.
@@ -185,7 +190,7 @@ impl Script {
 
     fn command(&self, invocation: &Invocation, with_source: bool) -> Cmd {
         let (command, script) =
-            if with_source { ("EVAL", &self.source) } else { ("EVALSHA", &self.sha) };
+            if with_source { ("EVAL", &self.source) } else { ("EVALSHA", self.sha()) };
         let mut cmd = Cmd::with_capacity(4 + invocation.args.args_iter().len(), 512);
         let mut args = invocation.args();
         cmd.arg((command, script, invocation.key_count));

@@ -287,7 +287,7 @@ impl Slot {
         if let Some((_, subscriber)) = self.subscription.get() {
             if is_open {
                 let url = config.redacted_url.clone();
-                env.log(move || tracing::warn!(%url, "connection lost; reconnecting on next use"));
+                env.log(move || tracing::debug!(%url, "connection lost; reconnecting on next use"));
             }
             // Waiters would otherwise retry at once, in a loop, against a server that rejects them.
             if !self.demoted.swap(false, Ordering::AcqRel) {

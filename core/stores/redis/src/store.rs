@@ -32,6 +32,9 @@ use super::{ConnectionRole, Dialect, Protocol, PubSub, RedisConfig, ServerMode, 
 const HEAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the other waiters check if the transport has no pub/sub.
 const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// If requests are metered, the interval grows to the time waited so far, divided by this. A waiter
+/// still sends its heartbeat every second, without which it would miss its hand-off.
+const METERED_BACKOFF_DIVISOR: u32 = 2;
 
 pub(super) const FAULT_TOLERANCE: FaultTolerance = FaultTolerance::HOLDER_CRASH;
 
@@ -153,12 +156,23 @@ impl RedisStore {
         })
     }
 
-    fn poll_interval(&self, is_head: bool, holder_is_foreign: bool) -> Duration {
-        match (is_head, self.capabilities().push) {
+    fn poll_interval(
+        &self,
+        waiter: Option<&AcquireRequest>,
+        is_head: bool,
+        holder_is_foreign: bool,
+    ) -> Duration {
+        let interval = match (is_head, self.capabilities().push) {
             (true, push) if holder_is_foreign || !push => self.env.jitter(HEAD_POLL_INTERVAL),
             (false, false) => self.env.jitter(FOLLOWER_POLL_INTERVAL),
             _ => Duration::MAX,
+        };
+        if !self.transport.is_metered() {
+            return interval;
         }
+        let now = self.env.timestamp().wall();
+        let waited = waiter.and_then(|waiter| now.duration_since(waiter.client_info.since?).ok());
+        interval.max(waited.unwrap_or(Duration::MAX) / METERED_BACKOFF_DIVISOR)
     }
 
     async fn acquire_batch(
@@ -180,14 +194,16 @@ impl RedisStore {
         let transport = self.replicated(true);
         let replies =
             self.scripts.acquire.call_each(&transport, ConnectionRole::Requests, &calls).await?;
-        let poll_interval = |is_head, foreign| self.poll_interval(is_head, foreign);
         let mut responses = Vec::with_capacity(requests.len());
         for (requests, reply) in requests.chunks(per_call).zip(replies.values) {
             responses.extend(decode("acquire", reply, |reply| {
                 let each =
                     requests.iter().zip(list(reply).filter(|it| it.len() == requests.len())?);
-                let each = each
-                    .map(|(request, reply)| codec::acquire_response(request, reply, poll_interval));
+                let each = each.map(|(request, reply)| {
+                    let interval =
+                        |is_head, foreign| self.poll_interval(Some(request), is_head, foreign);
+                    codec::acquire_response(request, reply, interval)
+                });
                 each.collect::<Option<SmallVec<[_; 1]>>>()
             })?);
         }
@@ -221,9 +237,10 @@ impl RedisStore {
         let script = &self.scripts.heartbeat;
         let replies = script.call_each(&*self.transport, ConnectionRole::Requests, &calls).await?;
         self.record_waits(heartbeats.iter().flat_map(|it| &it.waiters).collect()).await;
-        let poll_interval = |is_head, foreign| self.poll_interval(is_head, foreign);
-        let response = |(heartbeat, reply)| {
-            decode("heartbeat", reply, |it| codec::heartbeat_response(heartbeat, it, poll_interval))
+        let response = |(heartbeat, reply): (&Heartbeat, _)| {
+            let oldest = heartbeat.waiters.first();
+            let interval = |is_head, foreign| self.poll_interval(oldest, is_head, foreign);
+            decode("heartbeat", reply, |it| codec::heartbeat_response(heartbeat, it, interval))
         };
         Ok(heartbeats.iter().zip(replies.values).map(response).collect())
     }

@@ -27,6 +27,12 @@ pub trait Transport: Send + Sync {
         PubSub::Unsupported
     }
 
+    /// Returns whether each request counts against a quota, as an edge worker's HTTP calls do. A waiter
+    /// then polls less often the longer it has waited, down to once a second.
+    fn is_metered(&self) -> bool {
+        false
+    }
+
     /// Calls `listener` whenever later commands may reach a server that has lost data, as after a
     /// failover or restart. Called at most once, before `send`.
     fn on_failover(&self, _listener: FailoverListener) {}

@@ -21,7 +21,7 @@ fn hold(fixture: &Fixture, lock: Lock) -> Lease {
 
 fn can_acquire(fixture: &Fixture, lock: Lock) -> bool {
     fixture.runtime.settle();
-    fixture.runtime.run(lock.try_acquire()).expect("store responds").is_some()
+    fixture.runtime.run(lock.try_acquire()).expect("store responds").is_ok()
 }
 
 /// Spawns a task that repeatedly holds `lock` for `hold_time` until `stop` is set. Returns a

@@ -191,7 +191,7 @@ fn concurrent_acquires_of_one_owner_share_grant() {
         .runtime
         .run(owned_lock(&fixture.client, owner).try_acquire())
         .expect("store responds");
-    assert!(tried.is_none(), "try_acquire does not wait");
+    assert!(tried.is_err(), "try_acquire does not wait");
     let start = fixture.runtime.now();
     let error = fixture.runtime.run(owned_lock(&fixture.client, owner).wait(seconds(2)).acquire());
     assert_eq!(error.expect_err("lock is held").kind(), ErrorKind::Timeout);
@@ -236,5 +236,5 @@ fn reentered_lock_cannot_be_downgraded() {
         .runtime
         .run(owned_lock(&fixture.client, owner).try_acquire())
         .expect("store responds");
-    assert!(tried.is_none(), "a write must not re-enter a read lease");
+    assert!(tried.is_err(), "a write must not re-enter a read lease");
 }

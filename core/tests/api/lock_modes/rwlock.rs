@@ -181,7 +181,7 @@ fn downgrade_succeeds_after_unacknowledged_upgrade() {
     let error = runtime.run(conversion).expect_err("response is delayed");
     assert_eq!((error.kind(), lease.mode()), (ErrorKind::StoreUnavailable, LockMode::Shared));
     assert!(
-        runtime.run(lock.read().try_acquire()).expect("store responds").is_none(),
+        runtime.run(lock.read().try_acquire()).expect("store responds").is_err(),
         "the upgrade was executed"
     );
     runtime.run(lease.downgrade()).expect("the read lease is kept");

@@ -87,7 +87,7 @@ async fn manager_and_client_exclude_each_other(fixture: &Fixture<'_>) {
             && client_info.language == "rust"
     );
     let busy = manager.lock("both").expect("create the lock").try_acquire().await;
-    assert!(busy.expect("try to acquire").is_none());
+    assert!(busy.expect("try to acquire").is_err());
     let listed = manager.list("bo", None, 10).await.expect("list locks");
     assert_eq!(listed.len(), 1);
     assert_eq!((listed[0].store.as_str(), listed[0].lock.name.as_str()), ("main", "both"));
@@ -192,7 +192,7 @@ fn wrong_lock_type_is_rejected() {
     block_on(async {
         let slots = manager.semaphore("slots").expect("the configured lock type");
         let both = slots.permits(2).await.expect("acquire all permits");
-        assert!(slots.permits(1).try_acquire().await.expect("try to acquire").is_none());
+        assert!(slots.permits(1).try_acquire().await.expect("try to acquire").is_err());
         both.release().await;
         let prices = manager.rwlock("prices").expect("the configured lock type");
         let (one, other) = (prices.read().await.expect("acquire"), prices.read().await);

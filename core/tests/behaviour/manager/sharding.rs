@@ -57,7 +57,7 @@ fn name_on(manager: &Manager, shard: &str) -> String {
 }
 
 async fn try_on(manager: &Manager, shard: &str) -> Result<Option<Lease>> {
-    manager.lock(&name_on(manager, shard))?.try_acquire().await
+    manager.lock(&name_on(manager, shard))?.try_acquire().await.map(Result::ok)
 }
 
 async fn use_shard(manager: &Manager, shard: &str) -> Result<()> {

@@ -55,7 +55,7 @@ fn ten_thousand_held_names_are_tracked_separately() {
                 .try_acquire()
                 .await
                 .expect("try to acquire");
-            leases.push(lease.unwrap_or_else(|| panic!("{name:?} collides with another name")));
+            leases.push(lease.unwrap_or_else(|_| panic!("{name:?} collides with another name")));
         }
         let usages = manager.list_usage();
         assert_eq!(usages.len(), HELD_NAMES);
@@ -71,7 +71,7 @@ fn ten_thousand_held_names_are_tracked_separately() {
             assert!(lease.is_held());
             assert_eq!(manager.usage(name).map(|item| item.held), Some(1), "{name:?}");
             let again = manager.lock(name).expect("create the lock").try_acquire().await;
-            assert!(again.expect("try to acquire").is_none(), "{name:?} is held");
+            assert!(again.expect("try to acquire").is_err(), "{name:?} is held");
         }
         for name in &names[..HELD_NAMES / 2] {
             assert_eq!(manager.usage(name), None, "{name:?}");
@@ -115,7 +115,7 @@ fn held_waiting_and_idle_handles_are_counted() {
         assert_eq!(counts(&manager), Some((1, 0, 0)));
         assert!(manager.usage("counted").and_then(|item| item.last_used) >= Some(last_used));
         let busy = manager.lock("counted").expect("create the lock").try_acquire().await;
-        assert!(busy.expect("try to acquire").is_none());
+        assert!(busy.expect("try to acquire").is_err());
         assert_eq!(counts(&manager), Some((1, 0, 0)), "a failed attempt is not counted");
         let mut dropped = Box::pin(manager.lock("counted").expect("create the lock").acquire());
         std::future::poll_fn(|context| {

@@ -241,7 +241,7 @@ async fn each_candidate_leads_once(fixture: &Fixture<'_>) {
 async fn campaign_respects_wait_limit(fixture: &Fixture<'_>) {
     let _leadership = election(&fixture.clients[0]).campaign().await.expect("campaign");
     let other = election(&fixture.clients[1]);
-    assert!(other.campaign().try_acquire().await.expect("try to acquire").is_none());
+    assert!(other.campaign().try_acquire().await.expect("try to acquire").is_err());
     let error = other
         .campaign()
         .wait(Duration::from_millis(200))

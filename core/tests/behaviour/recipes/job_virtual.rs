@@ -207,7 +207,7 @@ fn cancel_keeps_the_lock_until_the_run_has_ended(time: &VirtualRuntime, client: 
     time.run(tick.report(Some("AbortError")));
     time.run(tick.lease().release());
     assert_eq!(status(), JobStatus::Cancelled);
-    assert!(time.run(client.lock("job").try_acquire()).unwrap().is_some());
+    assert!(time.run(client.lock("job").try_acquire()).unwrap().is_ok());
 }
 
 fn a_panic_does_not_end_the_schedule(time: &VirtualRuntime, client: &Client) {

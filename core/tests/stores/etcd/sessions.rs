@@ -147,7 +147,7 @@ fn a_multi_lock_may_exceed_one_transaction(cluster: &EtcdCluster) {
     let all =
         || client.multi_lock((0..200).map(|index| client.lock(format!("m{index:03}")).ttl(LONG)));
     let blocker = acquire(&client, "m150", LONG);
-    assert!(block_on(all().try_acquire()).expect("a response").is_none());
+    assert!(block_on(all().try_acquire()).expect("a response").is_err());
     eventually("the others are rolled back", || keys(cluster, "m").len() == 1);
     block_on(blocker.release());
     let leases = block_on(all().acquire()).expect("free");
@@ -200,7 +200,7 @@ fn younger_keys_of_a_nested_name_do_not_hide_the_holder(cluster: &EtcdCluster) {
     let nested = |index| ["x", "y"].map(|name| acquire(&client, &format!("{name}/{index}"), LONG));
     let _nested: Vec<_> = (0..6).map(nested).collect();
     for lock in locks {
-        assert!(block_on(lock.clone().try_acquire()).expect("a response").is_none());
+        assert!(block_on(lock.clone().try_acquire()).expect("a response").is_err());
         let error = lock.wait(SHORT / 3).acquire_blocking().expect_err("busy");
         assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
     }

@@ -17,7 +17,7 @@ fn policies_apply_until_a_restart(server: &RedisServer) {
 
     let degraded = lock(OnUnavailable::Local).acquire_blocking().expect("granted");
     assert!(degraded.is_degraded() && degraded.fencing_token().is_err());
-    assert!(block_on(lock(OnUnavailable::Local).try_acquire()).expect("a result").is_none());
+    assert!(block_on(lock(OnUnavailable::Local).try_acquire()).expect("a result").is_err());
     let error = lock(OnUnavailable::Fail).acquire_blocking().expect_err("an error");
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
     assert!(error.message().starts_with("cannot acquire"), "not from the breaker: {error:?}");

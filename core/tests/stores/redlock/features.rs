@@ -35,11 +35,23 @@ pub(super) fn durations_above_max_ttl_are_rejected(nodes: &Redlock) {
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
 }
 
+pub(super) fn application_data_is_not_mistaken_for_a_lock(nodes: &Redlock) {
+    let client = connect(&nodes.url());
+    let lease = acquire(&client, "price", TTL);
+    for node in &nodes.0 {
+        node.admin(&["HSET", "user", "name", "Ada"]);
+        node.admin(&["SET", "price", "42"]);
+    }
+    assert_rejected(client.lock("user"), ErrorKind::InvalidInput, "?prefix=");
+    let error = block_on(lease.extend(TTL)).expect_err("the key was overwritten");
+    assert_eq!(error.lost_reason(), Some(leasehold::LostReason::Overwritten));
+}
+
 pub(super) fn multi_lock_rolls_back(nodes: &Redlock) {
     let (client, other) = (connect(&nodes.url()), connect(&nodes.url()));
     let both = || client.multi_lock(["a", "b"].map(|name| client.lock(name)));
     let blocker = acquire(&other, "b", TTL);
-    assert!(block_on(both().try_acquire()).expect("a response").is_none());
+    assert!(block_on(both().try_acquire()).expect("a response").is_err());
     block_on(other.lock("a").wait(TTL).acquire_blocking().expect("rolled back").release());
     block_on(blocker.release());
     let _held = both().wait(TIMEOUT).acquire_blocking().expect("granted");

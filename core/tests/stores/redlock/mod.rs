@@ -51,6 +51,7 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     features::multi_lock_rolls_back,
     features::cohort_reserves_its_tokens,
     features::foreign_keys_are_released_only_on_request,
+    features::application_data_is_not_mistaken_for_a_lock,
     setup::new_nodes_explain_their_quarantine,
     setup::two_addresses_of_one_server_are_rejected,
     setup::wrong_password_is_reported,

@@ -206,7 +206,7 @@ fn stalled_checks_do_not_fill_the_pool(server: &SqlServer) {
     eventually("the leases have expired", || BLOCKED.into_iter().all(is_expired));
     assert_free_locks_are_granted(&client, async |name| {
         let result = client.lock(name).try_acquire().await;
-        assert!(!matches!(result, Ok(Some(_))), "granted during its holder's check");
+        assert!(!matches!(result, Ok(Ok(_))), "granted during its holder's check");
     });
     drop(leases);
 }

@@ -181,7 +181,7 @@ fn try_and_wait_for_a_busy_lock_need_no_transaction(server: &SqlServer) {
     let recorder = Recorder::start(server, "busy_");
     let client = connect(&recorder.url);
     let _lease = recorder.observer.lock("x").acquire_blocking().expect("free");
-    assert!(block_on(client.lock("x").try_acquire()).expect("a response").is_none());
+    assert!(block_on(client.lock("x").try_acquire()).expect("a response").is_err());
     // A wait with two heartbeats, which then leaves the queue.
     client.lock("x").wait(leasehold::raw::limits::WAITER_TTL).acquire_blocking().expect_err("busy");
     await_waiters(&recorder.observer, "x", 0);

@@ -99,7 +99,7 @@ fn burst_of_names_shares_statements_but_not_a_blocked_row(server: &SqlServer) {
     let free = async {
         let names = (0..NAMES).map(|index| format!("free {index}")).chain(["busy".to_owned()]);
         let mut leases = join_all(names.map(try_lock)).await;
-        assert!(leases.pop().expect("a result").is_none(), "a busy lock was granted");
+        assert!(leases.pop().expect("a result").is_err(), "a busy lock was granted");
         let leases: Vec<_> = leases.into_iter().map(|lease| lease.expect("free")).collect();
         let listed = other.list("free", None, 1000).await.expect("a listing");
         let token = |lock: &LockInfo| lock.holder.as_ref().and_then(|holder| holder.fencing_token);

@@ -73,7 +73,7 @@ pub(super) fn unsupported_operations_are_rejected(servers: &ZooKeeperEnsemble) {
     }
     assert!(lease.is_held());
     let both = client.multi_lock([client.lock("free"), client.lock("kept")]);
-    assert!(block_on(both.try_acquire()).expect("a response").is_none());
+    assert!(block_on(both.try_acquire()).expect("a response").is_err());
     assert!(!is_busy(&client, "free"), "the multi-lock was not rolled back");
 }
 

@@ -92,7 +92,9 @@ impl<'s> InteropFixture<'s> {
 
     /// Tries once to acquire the lock with leasehold.
     pub(super) fn try_acquire(&self) -> Option<Lease> {
-        block_on(self.client.lock(&self.name).ttl(LONG_TTL).try_acquire()).expect("try_acquire")
+        block_on(self.client.lock(&self.name).ttl(LONG_TTL).try_acquire())
+            .expect("try_acquire")
+            .ok()
     }
 
     /// Spawns a thread that acquires the lock with leasehold, and returns once it is queued.

@@ -272,7 +272,7 @@ pub(super) fn no_hand_off_between_layouts(server: &RedisServer) -> String {
             release(&lease);
             let lease = thread.join().expect("join the waiter");
             assert_eq!(server.admin(&["TYPE", NAME]).text(), layout);
-            assert!(block_on(holder.lock(NAME).try_acquire()).expect("try_acquire").is_none());
+            assert!(block_on(holder.lock(NAME).try_acquire()).expect("try_acquire").is_err());
             release(&lease);
             assert_eq!(server.admin(&["EXISTS", NAME]).integer(), 0);
         });

@@ -23,7 +23,7 @@ impl Worker {
         let lock = plan.lock.clone();
         let future = async {
             let lease = match wait {
-                Wait::None => lock.try_acquire().await?,
+                Wait::None => lock.try_acquire().await?.ok(),
                 Wait::AtMost(timeout) => Some(lock.wait(timeout).acquire().await?),
                 Wait::Unbounded => Some(lock.acquire().await?),
             };
@@ -42,7 +42,7 @@ impl Worker {
         let lock = self.client().multi_lock(plans.iter().map(|plan| plan.lock.clone()));
         let future = async {
             match wait {
-                Wait::None => lock.try_acquire().await,
+                Wait::None => lock.try_acquire().await.map(Result::ok),
                 Wait::AtMost(timeout) => lock.wait(timeout).acquire().await.map(Some),
                 Wait::Unbounded => lock.acquire().await.map(Some),
             }
@@ -194,7 +194,8 @@ impl Worker {
         let request = OpRequest { queues: false, timeout: Some(REQUEST_TIMEOUT), ..plan.request };
         let ops = checker.begin_ops(self.process, &[request]);
         let lock = plan.lock.clone();
-        let future = async { lock.try_acquire().await.map(|lease| lease.map(MultiLease::from)) };
+        let future =
+            async { lock.try_acquire().await.map(|lease| lease.ok().map(MultiLease::from)) };
         let Some(leases) = self.acquire(&ops, future).await else { return };
         self.sleep_about(self.cluster.mean_hold_ms).await;
         checker.end_op(ops.start, if leases.is_held() { Outcome::Clean } else { Outcome::Lost });

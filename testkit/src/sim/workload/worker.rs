@@ -90,7 +90,7 @@ impl Worker {
         let lock = self.client().lock(&name).ttl(Duration::from_secs(2));
         let mut has_indeterminate_request = false;
         loop {
-            match lock.clone().try_acquire().await {
+            match lock.clone().try_acquire().await.map(Result::ok) {
                 Ok(Some(lease)) => {
                     lease.release().await;
                     return;

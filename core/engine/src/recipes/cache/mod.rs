@@ -275,7 +275,7 @@ impl Cache {
             if !slot.local.may_refresh(&slot.name, slot.kv.runtime.env.now()) {
                 return Ok(None);
             }
-            let Some(lease) = self.lock(&slot).try_acquire().await? else { return Ok(None) };
+            let Ok(lease) = self.lock(&slot).try_acquire().await? else { return Ok(None) };
             CacheGuard::claim(slot, lease, Purpose::Refresh).await
         };
         begin.await.unwrap_or_else(|error| {

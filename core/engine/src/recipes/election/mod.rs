@@ -21,7 +21,8 @@ use crate::store::KvEntry;
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::OnClose;
 use crate::{
-    Client, Error, ErrorKind, Lease, Lock, LockOptions, LostReason, Name, ReleaseStatus, Result,
+    Busy, Client, Error, ErrorKind, Lease, Lock, LockOptions, LostReason, Name, ReleaseStatus,
+    Result,
 };
 
 pub use observer::{Leader, LeaderObserver};
@@ -86,7 +87,7 @@ impl Election {
 
     pub(crate) fn new(client: Client, lock: Lock, name: Result<Name>) -> Self {
         let name = name.map_err(|error| error.message().to_owned());
-        Self { client, lock, name }
+        Self { client, lock: lock.standby(), name }
     }
 
     /// Creates a campaign, which waits to become the leader when it is awaited.
@@ -164,13 +165,13 @@ impl Campaign {
         }
     }
 
-    /// Becomes the leader without waiting. Returns `None` if there is another leader.
+    /// Becomes the leader without waiting. The inner result is [`Busy`] if there is another leader.
     ///
     /// # Errors
     /// The errors of [`acquire`](Self::acquire), except that it does not time out waiting for the
     /// lock.
-    pub async fn try_acquire(self) -> Result<Option<Leadership>> {
-        self.run(true).await
+    pub async fn try_acquire(self) -> Result<Result<Leadership, Busy>> {
+        Ok(self.run(true).await?.ok_or(Busy))
     }
 
     async fn run(mut self, no_wait: bool) -> Result<Option<Leadership>> {
@@ -191,7 +192,7 @@ impl Campaign {
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
         if no_wait {
             let lease = kv_client.unless_closing(self.lock.clone().try_acquire()).await?;
-            let Some(lease) = lease else { return Ok(None) };
+            let Ok(lease) = lease else { return Ok(None) };
             return self.take_office(lease, &kv_client, until).await.map(Some);
         }
         loop {
@@ -219,7 +220,7 @@ impl Campaign {
         // have to wait for the lease to expire.
         let callback_client = kv_client.clone();
         let fencing_token = lease.stored_token();
-        lease.on_lost(move |reason| {
+        lease.after_loss(move |reason| {
             drop(spawn_mark_resigned(
                 callback_client,
                 name,

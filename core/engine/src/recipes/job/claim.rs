@@ -74,7 +74,7 @@ impl<'a> Claimer<'a> {
             }
             return Ok(None);
         }
-        let Some(lease) = self.job.lock.clone().try_acquire().await? else { return Ok(None) };
+        let Ok(lease) = self.job.lock.clone().try_acquire().await? else { return Ok(None) };
         self.claim(lease, due).await
     }
 
@@ -155,7 +155,7 @@ impl<'a> Claimer<'a> {
             // Looking first keeps an overrun out of the lock's contention metrics.
             let is_running = record.run.is_some_and(|run| run.status == JobStatus::Running)
                 && self.kv_client.inspect(&self.name).await?.holder.is_some();
-            if !is_running && let Some(lease) = self.job.lock.clone().try_acquire().await? {
+            if !is_running && let Ok(lease) = self.job.lock.clone().try_acquire().await? {
                 return Ok(lease);
             }
             // The holder may end or crash without claiming this tick.

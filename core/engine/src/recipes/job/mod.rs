@@ -108,7 +108,11 @@ impl Client {
             schedule,
             missed: MissedTicks::default(),
             grace: DEFAULT_GRACE,
-            lock: self.lock(name).with_options(LockOptions { ttl, note, ..LockOptions::default() }),
+            lock: self.lock(name).standby().with_options(LockOptions {
+                ttl,
+                note,
+                ..LockOptions::default()
+            }),
             test_start_us: self.test_store_time().map(|time| time.wall_us),
             control: Arc::default(),
         }

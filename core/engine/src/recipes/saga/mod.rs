@@ -170,8 +170,8 @@ impl Saga {
             return Ok(None);
         }
         match lock.try_acquire().await? {
-            Some(lease) => self.take_over(id, lease, |stored| stored).await.map(Some),
-            None => Ok(None),
+            Ok(lease) => self.take_over(id, lease, |stored| stored).await.map(Some),
+            Err(crate::Busy) => Ok(None),
         }
     }
 

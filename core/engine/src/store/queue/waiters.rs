@@ -242,7 +242,7 @@ impl WaiterRegistry {
         let mut errors = results.iter().filter_map(|result| result.as_ref().err());
         if let Some(error) = errors.next().cloned() {
             let locks = 1 + errors.count();
-            self.env.log(move || tracing::warn!(%error, locks, "heartbeat failed"));
+            self.env.log(move || tracing::info!(%error, locks, "heartbeat failed"));
         }
         for (heartbeat, result) in heartbeats.iter().zip(results) {
             match result {

@@ -1,4 +1,5 @@
 //! The services of Windows.
 
 pub(crate) mod boot;
+pub(crate) mod exit;
 pub(crate) mod home;

@@ -181,7 +181,7 @@ impl SlotMap {
         drop(guard);
         for node in replaced {
             let address = format_address(&node.address);
-            self.env.log(move || tracing::warn!(address, "a cluster node is no longer a primary"));
+            self.env.log(move || tracing::info!(address, "a cluster node is no longer a primary"));
             node.transport.disconnect();
             self.failover_listener.get().inspect(|listener| listener());
         }

@@ -5,7 +5,8 @@
 --   {'queued', is head, ms left, foreign}   {'queue_full'}
 --   {'busy', ms left, client}               {'mode_conflict', current mode}
 --   {'blocked'}: free, but not granted      {'deadlock', number of other readers}
--- "ms left" is the time until the lock may become free, or -1.
+-- "ms left" is the time until the lock may become free, or -1. If a lock's key holds application data, the
+-- reply is an error, because a wait for it would never end.
 local function read_request()
   local request = { attempt = next_arg(), mode = next_arg(), duration = next_number(),
     lock_delay = next_number(), client = next_arg(), token_count = next_number() }
@@ -184,6 +185,9 @@ local batch_mode = next_arg()
 local locks, requests, responses = {}, {}, {}
 while args_read < #ARGV do
   locks[#locks + 1], requests[#requests + 1] = load_lock(), read_request()
+  for _, key in ipairs(locks[#locks].keys) do
+    if holds_data(key) then return redis.error_reply('LEASEHOLD_DATA_KEY ' .. key.name) end
+  end
 end
 
 if batch_mode ~= 'atomic' then

@@ -58,3 +58,17 @@ layouts.hash = {
     call('DEL', key.name)
   end,
 }
+
+-- Returns whether a key holds what no lock library writes. Any string may be a lock. So may a hash that
+-- expires, if it has the one field of Redisson's RLock, or the mode of its read-write lock.
+local function holds_data(key)
+  if key.value ~= OTHER_VALUE or type(redis.pcall('GET', key.name)) ~= 'table' then return false end
+  local mode = redis.pcall('HGET', key.name, 'mode')
+  if type(mode) == 'table' or call('PTTL', key.name) == -1 then return true end
+  if mode == 'read' or mode == 'write' then return false end
+  -- Only Redisson's dialect needs the rights for these commands.
+  local count = redis.pcall('HLEN', key.name)
+  if count ~= 1 then return type(count) == 'number' end
+  local field = redis.pcall('HKEYS', key.name)[1]
+  return field and not string.find(field, ':%d+$')
+end

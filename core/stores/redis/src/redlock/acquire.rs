@@ -31,6 +31,7 @@ use super::lease::needs_repair;
 use super::nodes::NODE_TIMEOUT;
 use super::scripts::{NodeLease, Reply};
 use crate::codec::{encode_client, millis};
+use crate::error::data_key;
 
 /// A vote outlasts both phases. If its client crashes, it blocks the node no longer than this.
 const VOTE_TTL: Duration = NODE_TIMEOUT.saturating_mul(2);
@@ -139,6 +140,9 @@ fn choose_token(tally: &Tally<'_>, clock_us: u64) -> Option<u64> {
 fn refusal(request: &AcquireRequest, tally: &Tally<'_>) -> Result<TryAcquire> {
     if tally.replies.contains(&&Reply::Cancelled) {
         return Ok(TryAcquire::Rejected(request.cancelled()));
+    }
+    if tally.is_majority(tally.count(Reply::is_data)) {
+        return Ok(TryAcquire::Rejected(data_key(request.name.as_str())));
     }
     if !tally.has_quorum() {
         return Err(tally.error());

@@ -33,7 +33,9 @@ impl RedlockStore {
             return Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay });
         }
         let reported = |reason: &LostReason| tally.replies.contains(&&Reply::Lost(*reason));
-        let reason = [LostReason::Revoked, LostReason::Superseded].into_iter().find(reported);
+        let reason = [LostReason::Revoked, LostReason::Superseded, LostReason::Overwritten]
+            .into_iter()
+            .find(reported);
         Ok(RenewResponse::Lost(reason.unwrap_or(LostReason::Expired)))
     }
 

@@ -8,6 +8,7 @@ use leasehold_engine::{HolderInfo, LockMode, LostReason};
 use redis::Value;
 
 use crate::codec::{decode_client, duration, int, list, status, text};
+use crate::error::FOREIGN_NOTE;
 use crate::scripts::Script;
 
 /// All scripts are idempotent, so they are sent again if a connection fails.
@@ -130,6 +131,11 @@ impl Reply {
         matches!(self, Self::Busy { .. })
     }
 
+    /// Returns whether the node's key is not a string, and so is no library's lock.
+    pub(super) fn is_data(&self) -> bool {
+        matches!(self, Self::Busy { id, .. } if id == "wrong type")
+    }
+
     pub(super) fn is_lost(&self) -> bool {
         matches!(self, Self::Lost(_))
     }
@@ -137,7 +143,7 @@ impl Reply {
 
 fn parse_holder(fields: &[Value]) -> Option<HolderInfo> {
     match fields {
-        [ttl] => Some(HolderInfo::foreign(duration(ttl), "held by another library")),
+        [ttl] => Some(HolderInfo::foreign(duration(ttl), FOREIGN_NOTE)),
         [ttl, token, lock_delay, client] => {
             let (client_info, owner) = decode_client(client);
             let store_ttl = duration(ttl).unwrap_or(Duration::MAX);

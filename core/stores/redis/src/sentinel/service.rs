@@ -211,7 +211,7 @@ impl Service {
                 std::mem::take(replaced).cancel();
                 let service = self.settings.name.clone();
                 let address = format_address(address);
-                self.env.log(move || tracing::warn!(service, address, "the primary has changed"));
+                self.env.log(move || tracing::info!(service, address, "the primary has changed"));
             }
         }
         drop(guard);

@@ -57,7 +57,7 @@ fn acquire_after_busy_retry_is_rejected(fixture: &Fixture<'_>) {
         fixture.proxy.wait_for(|stats| stats.fired(trigger) == 1);
         fixture.proxy.reset(Selector::All);
         let reply = attempt.join().expect("join").expect("the retry succeeds");
-        assert!(reply.is_none(), "{reply:?}");
+        assert!(reply.is_err(), "{reply:?}");
     });
     eventually("the server has the tombstone", || fixture.has_queue("taken"));
     assert_eq!(block_on(holder.release()), ReleaseStatus::Released);

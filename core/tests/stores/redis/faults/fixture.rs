@@ -147,7 +147,7 @@ impl<'s> Fixture<'s> {
     /// Asserts that the direct client can acquire the lock without waiting.
     pub(super) fn assert_free(&self, name: &str) {
         let lease = block_on(self.other.lock(name).try_acquire()).expect("request succeeds");
-        let lease = lease.unwrap_or_else(|| panic!("lock {name} is still held"));
+        let lease = lease.unwrap_or_else(|_| panic!("lock {name} is still held"));
         block_on(lease.release());
     }
 }

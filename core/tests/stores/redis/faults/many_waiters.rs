@@ -89,9 +89,9 @@ fn large_multi_lock_is_one_request(fixture: &Fixture<'_>) {
         "{WAITERS} locks acquired in {elapsed:.1?}; {calls} script calls, {usec:.0} µs with the release"
     ));
     let blocker = block_on(fixture.client.lock("many700").acquire()).expect("acquire");
-    assert!(block_on(multi_lock().try_acquire()).expect("request succeeds").is_none());
+    assert!(block_on(multi_lock().try_acquire()).expect("request succeeds").is_err());
     assert!(
-        block_on(fixture.client.lock("many0").try_acquire()).expect("request succeeds").is_some()
+        block_on(fixture.client.lock("many0").try_acquire()).expect("request succeeds").is_ok()
     );
     block_on(blocker.release());
 }

@@ -18,6 +18,8 @@ pub(super) const TESTS: &[Test] = &[
     test("corrupt_state_does_not_fail_other_renewals", corrupt_state_does_not_fail_other_renewals),
     test("force_release_keeps_application_data", force_release_keeps_application_data),
     test("force_release_of_foreign_key_needs_option", force_release_of_foreign_key_needs_option),
+    test("key_with_application_data_fails_at_once", key_with_application_data_fails_at_once),
+    test("errors_about_a_string_suggest_a_prefix", errors_about_a_string_suggest_a_prefix),
     test("internal_keys_cannot_be_locked", internal_keys_cannot_be_locked),
     test(
         "queue_expires_after_foreign_lock_replaces_readers",
@@ -50,6 +52,55 @@ fn queue_expires_after_foreign_lock_replaces_readers(fixture: &Fixture<'_>) {
         drop(waiter.join().expect("join").expect("acquire"));
     });
     assert!(matches!(block_on(reader.release()), ReleaseStatus::Lost(_)));
+}
+
+/// Only a string, or a hash of Redisson's, can be another library's lock.
+fn key_with_application_data_fails_at_once(fixture: &Fixture<'_>) {
+    let keys: [(&[&str], bool, bool); 7] = [
+        (&["HSET", "user", "name", "Ada"], false, true),
+        (&["HSET", "session", "name", "Ada"], true, true),
+        (&["HSET", "cart", "a:1", "1", "b:1", "1"], true, true),
+        (&["LPUSH", "list", "item"], true, true),
+        (&["ZADD", "scores", "1", "Ada"], false, true),
+        (&["HSET", "redisson", "client:17", "1"], true, false),
+        (&["HSET", "redisson-readers", "mode", "read", "client:17", "1"], true, false),
+    ];
+    for (command, expires, is_data) in keys {
+        let name = command[1];
+        fixture.server.admin(command);
+        if expires {
+            fixture.server.admin(&["EXPIRE", name, "600"]);
+        }
+        for dialect in ["plain", "redisson"] {
+            let client = connect(&format!("{}?dialect={dialect}", fixture.server.url()));
+            if !is_data {
+                assert!(block_on(client.lock(name).try_acquire()).expect(name).is_err());
+                continue;
+            }
+            let locks = client.multi_lock([client.lock("free"), client.lock(name)]);
+            for result in
+                [client.lock(name).acquire_blocking().err(), locks.acquire_blocking().err()]
+            {
+                let error = result.expect(name);
+                assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");
+                assert!(error.message().contains(name) && error.message().contains("?prefix="));
+            }
+        }
+        assert_eq!(fixture.server.admin(&["EXISTS", name, "free"]), Reply::Integer(1));
+    }
+}
+
+fn errors_about_a_string_suggest_a_prefix(fixture: &Fixture<'_>) {
+    let lease = fixture.client.lock("price").ttl(LONG_TTL).acquire_blocking().expect("acquire");
+    fixture.server.admin(&["SET", "price", "42"]);
+    let lost = block_on(lease.extend(LONG_TTL)).expect_err("the key was overwritten");
+    assert_eq!(lost.lost_reason(), Some(LostReason::Overwritten));
+    assert!(lost.message().contains("?prefix="), "{lost}");
+    // The message omits the holder if the server takes more than 50 ms.
+    crate::common::eventually("the timeout names the fix", || {
+        let busy = fixture.other.lock("price").wait(Duration::ZERO).acquire_blocking();
+        busy.expect_err("the key looks like a lock").message().contains("?prefix=")
+    });
 }
 
 /// Replaces the lock's state hash with a list.
@@ -126,7 +177,7 @@ fn release_of_replaced_key_reports_loss(fixture: &Fixture<'_>) {
     let lease = fixture.client.lock("replaced").ttl(LONG_TTL).acquire_blocking().expect("acquire");
     fixture.server.admin(&["DEL", "replaced"]);
     fixture.server.admin(&["HSET", "replaced", "foreign-owner", "1"]);
-    assert_eq!(block_on(lease.release()), ReleaseStatus::Lost(LostReason::Superseded));
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Lost(LostReason::Overwritten));
     assert_eq!(fixture.server.admin(&["HLEN", "replaced"]), Reply::Integer(1));
 }
 
@@ -173,7 +224,7 @@ fn missing_state_does_not_free_read_lock(fixture: &Fixture<'_>) {
     while now().since(start) < ttl {
         let write_lock = fixture.other.rwlock("shared").write();
         assert!(
-            block_on(write_lock.try_acquire()).expect("request succeeds").is_none(),
+            block_on(write_lock.try_acquire()).expect("request succeeds").is_err(),
             "a writer was granted while a reader holds the lock"
         );
         assert!(long.is_held());

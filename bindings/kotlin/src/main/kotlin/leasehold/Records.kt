@@ -383,9 +383,9 @@ internal data class LogEvent(
 internal enum class LogLevel {
     /** A retry, or a failure without consequences. */
     DEBUG,
-    /** A choice that the library made. */
+    /** A choice that the library made, or a fault that it has handled or reported to the caller. */
     INFO,
-    /** A failed renewal, a reconnect, a lost lease or a deadlock. */
+    /** A problem of which no caller is told, such as a lost lease without a listener or a long wait. */
     WARN,
     /** A failure of a listener or of the audit log. */
     ERROR,
@@ -411,6 +411,8 @@ public enum class LostReason {
     SHUTDOWN,
     /** It was degraded, and the store is available again. */
     STORE_RECOVERED,
+    /** The lock's Redis key has a value that leasehold did not write, such as the application's own data. */
+    OVERWRITTEN,
 }
 
 /** One metric, with all of its series. */

@@ -60,8 +60,9 @@ local function held(record) return reply('held', record.token, record.client) en
 
 local function lost()
   if tombstone == 'revoked' then return reply('lost', 'revoked') end
-  local is_taken = value and not own or has_wrong_type()
-  return reply('lost', is_taken and 'superseded' or 'expired')
+  if holder and not own then return reply('lost', 'superseded') end
+  local is_foreign = value and not holder or has_wrong_type()
+  return reply('lost', is_foreign and 'overwritten' or 'expired')
 end
 
 -- Identifies the owner of a key that exists, across nodes. A foreign value may be large or confidential.
