@@ -14,13 +14,27 @@ from test_fork import run_fork_script
 
 def test_loss_is_logged_as_warning(caplog: pytest.LogCaptureFixture) -> None:
     lease = leasehold.connect("memory://").lock("100%s logged", max_hold=0.05).acquire()
-    assert lease.lost.wait(60)
 
     def records() -> list[logging.LogRecord]:
         return [it for it in caplog.records if "100%s logged" in it.getMessage()]
 
     eventually(lambda: bool(records()), "the log record")
     assert (records()[0].name, records()[0].levelname) == ("leasehold", "WARNING")
+    assert not lease.is_held()
+
+
+def test_a_warning_is_printed_without_configuration() -> None:
+    program = """
+import leasehold, leasehold.testing
+store = leasehold.testing.TestStore()
+heard, unheard = (store.client().lock(name).acquire() for name in ["heard", "unheard"])
+heard.on_lost(lambda reason: None)
+store.lose("heard")
+store.lose("unheard")
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert done.stderr.startswith("lease lost") and done.stderr.count("\n") == 1, done.stderr
+    assert '"unheard"' in done.stderr
 
 
 def test_forwarding_resumes_after_a_fork(url: str) -> None:

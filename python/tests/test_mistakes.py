@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import sys
 import threading
+import types
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from datetime import UTC, datetime, timedelta
@@ -154,3 +156,11 @@ def test_times_have_a_time_zone(client: leasehold.Client) -> None:
     with client.lock("a"):
         since = client.inspect("a").holders[0].client.since
     assert abs(datetime.now(UTC) - since) < timedelta(minutes=10)
+
+
+def test_a_job_does_not_start_if_uwsgi_runs_no_threads(
+    client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(sys.modules, "uwsgi", types.SimpleNamespace(has_threads=0))
+    with pytest.raises(RuntimeError, match="enable-threads"):
+        client.scheduled("job", every="1h")(print).start()

@@ -11,7 +11,6 @@ from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from itertools import pairwise
-from types import SimpleNamespace
 
 import leasehold
 import pytest
@@ -171,22 +170,6 @@ def test_exit_stack_does_not_release_generators_lease(client: leasehold.Client) 
         leases = stack.enter_context(job), next(generator)
     assert [lease.is_held() for lease in leases] == [False, True]
     generator.close()
-
-
-def test_use_inside_trio_is_rejected(
-    client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    local = SimpleNamespace(name="trio")
-    monkeypatch.setitem(sys.modules, "sniffio", SimpleNamespace(thread_local=local))
-    with pytest.raises(RuntimeError, match=r"trio\.to_thread"):
-        client.lock("a").acquire_async().send(None)
-    with pytest.raises(RuntimeError, match=r"trio\.to_thread"):
-        client.lock("a").__aenter__().send(None)
-    with pytest.raises(RuntimeError, match=r"trio\.to_thread"), client.lock("a"):
-        pass
-    local.name = None
-    with client.lock("a"):
-        pass
 
 
 def test_a_new_thread_is_outside_the_block_that_started_it(client: leasehold.Client) -> None:

@@ -10,14 +10,16 @@ import sys
 import threading
 from abc import abstractmethod
 from collections.abc import Coroutine, Sequence
-from typing import Any, Generic, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
 from leasehold import _blocked_loop, _lifecycle, _scope
 from leasehold._entry import Entry, find_entry
 from leasehold._native import ContextManager, Failure, LeaseHandle, Operation
 from leasehold._operation import (
+    in_trio,
     lazy_asyncio,
-    reject_in_trio,
+    lazy_trio,
+    reject_in_loop,
     running_loop,
     to_exception,
     wait,
@@ -30,6 +32,9 @@ from leasehold.errors import InvalidInput, LockError, LockTimeout
 from leasehold.lease import _LeaseBase
 from leasehold.records import ReleaseStatus
 from leasehold.types import Duration
+
+if TYPE_CHECKING:
+    from leasehold._trio import TrioScope
 
 _L = TypeVar("_L", bound=_LeaseBase)
 
@@ -179,12 +184,18 @@ class _Acquirable(ContextManager, Generic[_L]):
         operation = self._start(False, None)
         try:
             _blocked_loop.track(operation, self._source._store_id, self._targets)
-            scope = lazy_asyncio.CancelScope()
-            await lazy_asyncio.wait(operation, scope.dispatcher)
+            if "trio" in sys.modules and in_trio():
+                scope = None
+                await lazy_trio.wait(operation)
+            else:
+                scope = lazy_asyncio.CancelScope()
+                await lazy_asyncio.wait(operation, scope.dispatcher)
             lease = self._take(operation)
             assert lease is not None, "a blocking acquisition returns a lease or raises"
             entry = Entry(lease, operation, sys._getframe(1))
-            if scope.dispatcher is not None:
+            if scope is None:
+                entry.scope = lazy_trio.TrioScope(lease._native)
+            elif scope.dispatcher is not None:
                 scope.arm(lease._native, scope.dispatcher)
                 entry.scope = scope
             self._entries.append(entry)
@@ -224,13 +235,15 @@ class _Acquirable(ContextManager, Generic[_L]):
         error_type: type[BaseException] | None,
         error: BaseException | None,
     ) -> Coroutine[Any, Any, None]:
-        cancelled_by_loss = entry.scope is not None and entry.scope.close()
+        scope = entry.scope
+        if scope is not None and scope.kind == "trio":
+            operation = entry.lease._start_release(error_type is None)
+            return _finish_in_trio(entry.lease, scope, operation, error)
+        cancelled_by_loss = scope is not None and scope.close()
         operation = entry.lease._start_release(error_type is None)
         return _finish_aexit(entry, operation, error_type, error, cancelled_by_loss)
 
     def _start(self, try_only: bool, wait: str | None) -> Operation:
-        if "sniffio" in sys.modules:
-            reject_in_trio()
         if _lifecycle.unprepared:
             _lifecycle.prepare()
         return self._send(try_only, wait)
@@ -239,6 +252,8 @@ class _Acquirable(ContextManager, Generic[_L]):
         if running_loop() is not None:
             record = _blocked_loop.check if blocking else _blocked_loop.track
             record(operation, self._source._store_id, self._targets)
+        elif blocking and "trio" in sys.modules:
+            reject_in_loop("waiting for a lock", "`async with` or `await acquire_async()`")
         wait(operation)
         return self._take(operation)
 
@@ -341,8 +356,19 @@ async def _finish_aexit(
         raise lease._lost_error() from error
 
 
+async def _finish_in_trio(
+    lease: _LeaseBase, scope: TrioScope, operation: Operation, error: BaseException | None
+) -> None:
+    if await scope.leave(error, operation):
+        raise lease._lost_error() from error
+    if error is None and lease._status(operation) is ReleaseStatus.LOST:
+        raise lease._lost_error()
+
+
 def current_caller() -> object:
-    """Identifies the current asyncio task or, outside of one, the current thread."""
+    """Identifies the current task or, outside of one, the current thread."""
+    if in_trio():
+        return sys.modules["trio"].lowlevel.current_task()
     task = None if running_loop() is None else sys.modules["asyncio"].current_task()
     return task or threading.current_thread()
 

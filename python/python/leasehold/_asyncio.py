@@ -13,7 +13,7 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 from contextvars import Context
-from typing import Any
+from typing import Any, Literal
 
 from leasehold import _lifecycle
 from leasehold._callbacks import Dispatcher, thread_dispatcher
@@ -151,6 +151,7 @@ class CancelScope:
     """
 
     __slots__ = ("__weakref__", "_cancelling", "_fired", "_lease", "_task", "dispatcher")
+    kind: Literal["asyncio"] = "asyncio"
 
     def __init__(self) -> None:
         """Creates a scope for the calling task. Outside a task, it has no ``dispatcher``."""

@@ -13,7 +13,7 @@ from leasehold import _protocol, _scope
 from leasehold._acquirable import _Acquirable
 from leasehold._functions import is_async, require_finished, require_not_awaitable
 from leasehold._native import Handle, LeaseHandle, Operation
-from leasehold._operation import lazy_asyncio, start, take, wait, wait_async
+from leasehold._operation import in_trio, lazy_asyncio, lazy_trio, start, take, wait, wait_async
 from leasehold._protocol import Acquisition, Request
 from leasehold._source import Source
 from leasehold.lease import _LeaseBase
@@ -142,9 +142,11 @@ class Claim(_Acquirable[_L]):
                 # In Python 3.11, the future would never complete.
                 raise RuntimeError("the function raised StopIteration") from error
 
+        # A thread cannot be cancelled, so the lease must be held until the function returns.
+        if in_trio():
+            return await sys.modules["trio"].to_thread.run_sync(call)
         loop = asyncio.get_running_loop()
         future = loop.run_in_executor(None, contextvars.copy_context().run, call)
-        # A thread cannot be cancelled, so the lease must be held until the function returns.
         while not future.done():
             with self._deferring_cancellation():
                 await asyncio.wait([future])
@@ -162,6 +164,10 @@ class Claim(_Acquirable[_L]):
 
     @contextlib.contextmanager
     def _deferring_cancellation(self) -> Iterator[None]:
+        if in_trio():
+            with lazy_trio.shielded():
+                yield
+            return
         import asyncio
 
         try:
@@ -222,6 +228,14 @@ def thrown(error: BaseException) -> _protocol.Thrown:
 
 def discard(_: object) -> None:
     """The encoder of a function whose value is not stored."""
+
+
+def spawn_then(work: Coroutine[Any, Any, None], clean_up: Callable[[], None]) -> None:
+    """Runs ``work``, which must not raise, in asyncio or Trio. ``clean_up`` follows in any case."""
+    if in_trio():
+        lazy_trio.spawn_then(work, clean_up)
+    else:
+        spawn(work).add_done_callback(lambda _: clean_up())
 
 
 def spawn(work: Coroutine[Any, Any, None]) -> Task[None]:

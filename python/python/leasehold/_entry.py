@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from leasehold._asyncio import CancelScope
     from leasehold._native import Operation
+    from leasehold._trio import TrioScope
     from leasehold.lease import _LeaseBase
 
 _ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -35,7 +36,7 @@ class Entry:
         self.code = frame.f_code
         self.thread = threading.get_ident()
         #: Set for an ``async with`` in a task.
-        self.scope: CancelScope | None = None
+        self.scope: CancelScope | TrioScope | None = None
 
     def is_from(self, frame: FrameType) -> bool:
         return self.frame_id == id(frame) and self.code is frame.f_code

@@ -14,8 +14,8 @@ from leasehold._operation import ROOT, result, subscribe
 from leasehold.errors import Forked
 from leasehold.records import LogEvent, LogLevel
 
+# It has no `NullHandler`, so that `logging` prints warnings even if it was never configured.
 logger = logging.getLogger("leasehold")
-logger.addHandler(logging.NullHandler())
 
 _LEVELS = {
     LogLevel.DEBUG: logging.DEBUG,

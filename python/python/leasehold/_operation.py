@@ -15,11 +15,14 @@ from leasehold._protocol import Payload, Request, Spec, Topic
 from leasehold.errors import from_failure
 
 
-class _LazyAsyncio:
-    """Imports ``leasehold._asyncio`` on first use, because importing asyncio is slow."""
+class _LazyModule:
+    """Imports a module on first use, because importing asyncio is slow and Trio is optional."""
+
+    def __init__(self, module: str) -> None:
+        self._module = module
 
     def __getattr__(self, name: str) -> object:
-        value = getattr(importlib.import_module("leasehold._asyncio"), name)
+        value = getattr(importlib.import_module(self._module), name)
         setattr(self, name, value)
         return value
 
@@ -27,11 +30,13 @@ class _LazyAsyncio:
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
-    from leasehold import _asyncio
+    from leasehold import _asyncio, _trio
 
     lazy_asyncio = _asyncio
+    lazy_trio = _trio
 else:
-    lazy_asyncio = _LazyAsyncio()
+    lazy_asyncio = _LazyModule("leasehold._asyncio")
+    lazy_trio = _LazyModule("leasehold._trio")
 
 _T = TypeVar("_T")
 
@@ -114,6 +119,8 @@ def wait(operation: Operation) -> None:
 
 
 def wait_async(operation: Operation) -> Awaitable[None]:
+    if "trio" in sys.modules and in_trio():
+        return lazy_trio.wait(operation)
     return lazy_asyncio.wait(operation, lazy_asyncio.task_dispatcher())
 
 
@@ -147,13 +154,12 @@ def running_loop() -> AbstractEventLoop | None:
 
 def reject_in_loop(what: str, alternative: str) -> None:
     """Raises ``RuntimeError`` if an unbounded wait would block this thread's event loop."""
-    if running_loop() is not None:
+    if running_loop() is not None or in_trio():
         raise RuntimeError(f"{what} would block the running event loop: use {alternative}")
-    reject_in_trio()
 
 
-def reject_in_trio() -> None:
-    sniffio = sys.modules.get("sniffio")
+def in_trio() -> bool:
+    """Returns whether the caller is a Trio task. Hot paths first check that Trio is imported."""
     # Old versions of sniffio have no `thread_local`.
-    if getattr(getattr(sniffio, "thread_local", None), "name", None) == "trio":
-        raise RuntimeError("leasehold cannot wait in a trio task: use trio.to_thread.run_sync")
+    local = getattr(sys.modules.get("sniffio"), "thread_local", None)
+    return getattr(local, "name", None) == "trio"

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, Generic, ParamSpec, TypeVar, cast
 
 from leasehold import _lifecycle, _protocol, _scope
-from leasehold._claim import Claim, NotGranted, spawn, thrown
+from leasehold._claim import Claim, NotGranted, spawn_then, thrown
 from leasehold._functions import is_async, require_function
 from leasehold._native import Handle
 from leasehold._operation import call, call_async, open_handle
@@ -252,7 +252,7 @@ class Cache:
         try:
             if await claim.reserve_async():
                 # The task may be cancelled before it has entered the claim.
-                spawn(refresh()).add_done_callback(lambda _: claim.cancel())
+                spawn_then(refresh(), claim.cancel)
         except BaseException:
             claim.cancel()
             raise

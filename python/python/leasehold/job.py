@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
+import sys
 import threading
 import warnings
 import weakref
@@ -18,7 +19,7 @@ from leasehold._claim import Claim, NotGranted, discard, spawn
 from leasehold._functions import is_async, require_function
 from leasehold._logging import logger
 from leasehold._native import Handle
-from leasehold._operation import call_local, reject_in_loop, running_loop
+from leasehold._operation import call_local, in_trio, reject_in_loop, running_loop
 from leasehold.errors import LockLost
 from leasehold.lease import Lease
 
@@ -110,20 +111,25 @@ class Job:
         lease expires after the ttl. Call ``stop`` before the exit to let the run finish.
 
         Raises:
-            RuntimeError: If an ``async def`` has no event loop, or the job is started or stopped.
+            RuntimeError: If an ``async def`` has no asyncio loop, if uWSGI runs no threads, or if
+                the job is started or stopped.
         """
         self._reminder.detach()
         in_thread = self._thread is not None and self._thread.is_alive()
         if self._stopped or in_thread or not (self._task is None or self._task.done()):
             raise RuntimeError(f"cannot start job {self._name!r}: it is started or was stopped")
         if not is_async(self._function):
+            _require_threads(self._name)
             serve = functools.partial(contextvars.copy_context().run, self._serve)
             thread = threading.Thread(target=serve, name=repr(self), daemon=True)
             # `stop` may be called meanwhile, and cannot join a thread that has not started.
             thread.start()
             self._thread = thread
         elif running_loop() is None:
-            raise RuntimeError(f"job {self._name!r} is an async def: start it in an event loop")
+            raise RuntimeError(
+                f"job {self._name!r} is an async def: start it in an event loop of asyncio, or with "
+                "Trio's nursery.start_soon(job.run_async)"
+            )
         else:
             self._task = spawn(self._serve_async())
         return self
@@ -154,7 +160,8 @@ class Job:
         if self._task is not None:
             await asyncio.wait([self._task])
         if self._thread is not None:
-            await asyncio.to_thread(self._thread.join)
+            to_thread = sys.modules["trio"].to_thread.run_sync if in_trio() else asyncio.to_thread
+            await to_thread(self._thread.join)
 
     def cancel(self) -> None:
         """Ends the schedule, and cancels a run in progress. Call ``stop`` to wait for its end.
@@ -231,6 +238,14 @@ async def run_once_async(handle: Handle, name: str, function: Callable[[Tick], o
         async with claim as lease:
             await claim.run_async(lease, function, _tick(lease), encode=discard)
     return claim.lease is not None
+
+
+def _require_threads(name: str) -> None:
+    """Before version 2.0.27, uWSGI lets a thread start, but by default never lets it run."""
+    if not getattr(sys.modules.get("uwsgi"), "has_threads", True):
+        raise RuntimeError(
+            f"cannot start job {name!r}, because uWSGI runs no threads: set its option enable-threads"
+        )
 
 
 def _tick(lease: Lease) -> Tick:
