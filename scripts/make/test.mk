@@ -178,7 +178,7 @@ test-frameworks-python: basic-set-up $(FRAMEWORKS_VENV)/ready ## Test the FastAP
 	@$(SUITE) run frameworks-python --needs '$(FETCH_SERVER) redis' -- \
 	  $(FRAMEWORKS_VENV)/bin/python -m pytest -p no:cacheprovider $(PYTEST_WORKERS) $(FRAMEWORKS)/python/tests $(ARGS)
 
-test-frameworks-node: basic-set-up $(FRAMEWORKS)/node/node_modules/ready ## Test the Express, BullMQ and shutdown examples
+test-frameworks-node: basic-set-up $(FRAMEWORKS)/node/node_modules/ready ## Test the Express, NestJS, BullMQ and shutdown examples
 	@[ ! -d $(FRAMEWORKS)/node/node_modules ] || ln -sfn $(CURDIR)/node $(FRAMEWORKS)/node/node_modules/leasehold
 	@$(SUITE) run frameworks-node --needs '$(TOOLCHAIN) node node $(FRAMEWORKS)/node && $(FETCH_SERVER) redis' -- \
 	  npm test --silent --prefix $(FRAMEWORKS)/node

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import express from "express";
 import { connect } from "leasehold";
 
-const { LEASEHOLD_URL = "redis://localhost", PORT = 3000 } = process.env;
+const { LEASEHOLD_URL = "redis://localhost?prefix=myapp:locks:", PORT = 3000 } = process.env;
 const { LOCK_WAIT = "5s", WORK_MS = 3000 } = process.env;
 
 const client = connect(LEASEHOLD_URL);

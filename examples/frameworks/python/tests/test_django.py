@@ -58,6 +58,34 @@ def test_the_write_of_a_paused_holder_is_rejected(
     assert prices(example) == {"apple": 20}
 
 
+def test_locked_transactions_lose_no_update(example: Example) -> None:
+    servers = serve_twice(example)
+    requests = [example.request(server, "POST", "/products/apple/raise") for server in servers * 5]
+    assert {outcome(request)[0] for request in requests} == {200}
+    assert prices(example) == {"apple": 10}
+
+
+def test_a_locked_transaction_rolls_back_after_a_loss_and_refuses_to_nest(example: Example) -> None:
+    program = """
+import leasehold, pytest
+from django.db import transaction
+from shop.locks import locks
+from shop.models import Product
+from shop.transactions import locked_transaction
+
+with pytest.raises(leasehold.LockLost), locked_transaction("lost", ttl=3) as lease:
+    Product.objects.create(sku="lost")
+    locks.force_release("lost", reason="test")
+    lease.lost.wait()
+with pytest.raises(RuntimeError, match="nested"), transaction.atomic(), locked_transaction("inner"):
+    Product.objects.create(sku="inner")
+"""
+    (example.directory / "misuse.py").write_text(program)
+    assert example.python("manage.py migrate").child.wait(TIMEOUT) == 0
+    assert example.python("manage.py shell -c __import__('misuse')").child.wait(TIMEOUT) == 0
+    assert prices(example) == {}
+
+
 def test_the_command_runs_once(example: Example) -> None:
     # A test that ran across midnight would see two runs.
     example.edit("shop/management/commands/daily_report.py", '"24h"', '"8000h"')

@@ -5,6 +5,7 @@ from django.views.decorators.http import require_POST
 
 from shop.locks import locks
 from shop.models import Product
+from shop.transactions import locked_transaction
 from shop.work import fetch_price
 
 
@@ -20,3 +21,13 @@ def refresh_price(request: HttpRequest, sku: str) -> JsonResponse:
         if not product.update(price=price, fencing_token=token):
             raise leasehold.LockLost(f"a later holder has written product {sku}")
     return JsonResponse({"price": price})
+
+
+@transaction.non_atomic_requests
+@require_POST
+def raise_price(request: HttpRequest, sku: str) -> JsonResponse:
+    with locked_transaction(f"product:{sku}"):
+        product, _ = Product.objects.get_or_create(sku=sku)
+        product.price = (product.price or 0) + 1
+        product.save(update_fields=["price"])
+    return JsonResponse({"price": product.price})
