@@ -6,7 +6,8 @@
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { channel } from "node:diagnostics_channel";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import nodeModule from "node:module";
+import { dirname, join } from "node:path";
 // The global timers may be a browser's (jsdom, Electron) or a test's fakes.
 import { setImmediate, setInterval } from "node:timers";
 import { debuglog, inspect } from "node:util";
@@ -21,38 +22,77 @@ interface NodeModule extends NativeModule {
 }
 
 /**
- * Finds the optional dependency that contains each platform's binary. The names are literals, so
- * that tools which trace a deployment's files can see them. musl is first, because its binary never
- * loads with glibc, whereas musl may load glibc's.
+ * The platforms that have an optional dependency with a binary. musl is first, because its binary
+ * never loads with glibc, whereas musl may load glibc's.
  */
-const PACKAGES: Record<string, () => string> = {
-  "linux-x64-musl": () => require.resolve("leasehold-linux-x64-musl"),
-  "linux-x64-gnu": () => require.resolve("leasehold-linux-x64-gnu"),
-  "linux-arm64-musl": () => require.resolve("leasehold-linux-arm64-musl"),
-  "linux-arm64-gnu": () => require.resolve("leasehold-linux-arm64-gnu"),
-  "darwin-x64": () => require.resolve("leasehold-darwin-x64"),
-  "darwin-arm64": () => require.resolve("leasehold-darwin-arm64"),
-  "win32-x64": () => require.resolve("leasehold-win32-x64"),
-};
+const TARGETS = [
+  "linux-x64-musl",
+  "linux-x64-gnu",
+  "linux-arm64-musl",
+  "linux-arm64-gnu",
+  "darwin-x64",
+  "darwin-arm64",
+  "win32-x64",
+];
 
 /** Returns the path of the binary for `target`. One that was built from source takes precedence. */
 function findBinary(target: string): string | undefined {
-  const built = join(__dirname, "..", "binaries", `leasehold-${target}.node`);
-  try {
-    return existsSync(built) ? built : PACKAGES[target]?.();
-  } catch {
-    return undefined;
+  const name = `leasehold-${target}`;
+  const candidates = [
+    () => join(__dirname, "..", "binaries", `leasehold-${target}.node`),
+    // Tools that trace a deployment's files understand this expression.
+    () => join(__dirname, "..", "..", `leasehold-${target}`, "leasehold.node"),
+    () => requireFrom(__dirname).resolve(name),
+  ];
+  if (isBundled()) {
+    // The packages are where the application has installed them, or where Next.js has copied them.
+    candidates.push(
+      () => join(dirname(installedManifest()), "binaries", `${name}.node`),
+      () => requireFrom(dirname(installedManifest())).resolve(name),
+      () => requireFrom(process.cwd()).resolve(`${name}/leasehold.node`),
+    );
   }
+  for (const candidate of candidates) {
+    try {
+      const path = candidate();
+      if (existsSync(path)) {
+        return path;
+      }
+    } catch {
+      // The package is not installed there.
+    }
+  }
+  return undefined;
+}
+
+function isBundled(): boolean {
+  return !existsSync(join(__dirname, "platform.js"));
+}
+
+function installedManifest(): string {
+  return requireFrom(process.cwd()).resolve("leasehold/package.json");
+}
+
+/** Returns a `require` that bundlers do not recognize, because they fail on a native module. */
+function requireFrom(directory: string): NodeJS.Require {
+  return Reflect.get(nodeModule, "createRequire")(join(directory, "package.json"));
 }
 
 function loadBinary(): NodeModule {
+  // A bundle for browsers, which is Bun's default, has an empty module in place of node:fs.
+  if (typeof existsSync !== "function") {
+    throw new Error(
+      "leasehold was bundled for a browser. Bundle it for a server, with `bun build --target node` " +
+        "or `--target bun`, or use the package leasehold-wasm.",
+    );
+  }
   const platform = `${process.platform}-${process.arch}`;
   const targets =
     process.platform === "linux" ? [`${platform}-musl`, `${platform}-gnu`] : [platform];
   let failure: Error | undefined;
   for (const path of targets.map(findBinary).filter((path) => path !== undefined)) {
     try {
-      return require(path);
+      return requireFrom(dirname(path))(path);
     } catch (cause) {
       failure = new Error(`leasehold's binary ${path} does not load here. ${REINSTALL}`, { cause });
     }
@@ -65,16 +105,16 @@ const REINSTALL =
   "from another. In a checkout of leasehold, run `make build-node`.";
 
 function explainMissingBinary(platform: string, targets: string[]): string {
-  if (!existsSync(join(__dirname, "platform.js"))) {
+  if (isBundled()) {
     return (
       "leasehold was bundled, and cannot find its binary. The package must stay external: " +
       '`serverExternalPackages: ["leasehold"]` in Next.js, `external: ["leasehold"]` in esbuild, ' +
-      '`externals: { leasehold: "commonjs leasehold" }` in webpack.'
+      '`externals: { leasehold: "commonjs leasehold" }` in webpack, `--external leasehold` in Bun.'
     );
   }
-  if (!targets.some((target) => target in PACKAGES)) {
+  if (!targets.some((target) => TARGETS.includes(target))) {
     return (
-      `leasehold has no binary for ${platform}, only for ${Object.keys(PACKAGES).join(", ")}. ` +
+      `leasehold has no binary for ${platform}, only for ${TARGETS.join(", ")}. ` +
       "The package leasehold-wasm needs none."
     );
   }
@@ -156,9 +196,14 @@ export function emitWarning(code: string, message: string): void {
 const logChannel = channel("leasehold:log");
 const debug = debuglog("leasehold");
 
+/** Warnings and errors are printed, unless the application has chosen where events go. */
 export function publishLog(event: LogEvent): void {
   logChannel.publish(event);
   debug("%s: %s", event.level, event.message);
+  const isProblem = event.level === "warn" || event.level === "error";
+  if (isProblem && !logChannel.hasSubscribers && !debug.enabled) {
+    process.emitWarning(event.message, { type: "LeaseWarning", code: "LEASEHOLD_LOG" });
+  }
 }
 
 /**

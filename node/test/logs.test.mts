@@ -40,3 +40,18 @@ test("NODE_DEBUG prints the events, and logging keeps no process alive", async (
   assert.match(err, /^LEASEHOLD \d+: warn: lease lost/m);
   assert.deepEqual(await runScript(program), { code: 0, out: "", err: "" });
 });
+
+test("a loss is printed by default, unless a listener receives it", async () => {
+  const program = `
+    import { connect } from "leasehold";
+    const timer = setInterval(() => {}, 1000);
+    process.on("warning", () => clearInterval(timer));
+    const client = connect("memory://");
+    const heard = await client.acquire("heard", { maxHold: "500ms" });
+    await new Promise((resolve) => heard.onLost(resolve));
+    await client.acquire("unheard", { maxHold: "20ms" });
+  `;
+  const { err } = await runScript(program);
+  assert.match(err, /LeaseWarning: lease lost.* name="unheard"/);
+  assert.doesNotMatch(err, /name="heard"/);
+});

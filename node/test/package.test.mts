@@ -12,6 +12,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -136,10 +137,21 @@ describe("a package without its binary", () => {
     assert.match(out, /no binary for \w+-s390x, only for .*darwin-arm64.*leasehold-wasm/);
   });
 
+  const changeDirectory = (path: string) => `process.chdir(${JSON.stringify(path)});`;
+
+  test("uses the installed binary if its code was bundled", async () => {
+    const [dist, project] = [join(copyPackage(), "dist"), tempDir()];
+    renameSync(join(dist, "platform.js"), join(dist, "bundle.js"));
+    mkdirSync(join(project, "node_modules"));
+    symlinkSync(PACKAGE_DIR, join(project, "node_modules/leasehold"), "junction");
+    const result = await runScript(load(join(dist, "bundle.js"), changeDirectory(project)));
+    assert.deepEqual(result, { code: 0, out: "", err: "" });
+  });
+
   test("blames bundling if its code is in another file", async () => {
     const dist = join(copyPackage(), "dist");
     renameSync(join(dist, "platform.js"), join(dist, "bundle.js"));
-    const { out } = await runScript(load(join(dist, "bundle.js")));
+    const { out } = await runScript(load(join(dist, "bundle.js"), changeDirectory(tempDir())));
     assert.ok(out.startsWith("leasehold was bundled"), out);
     assert.match(out, /must stay external: `serverExternalPackages: \["leasehold"\]` in Next\.js/);
   });
