@@ -98,6 +98,9 @@ export function onLog(listener: (event: LogEvent) => void): () => void {
 
 export function publishLog(event: LogEvent): void {
   logListeners.forEach((listener) => callIsolated(() => listener(event)));
+  if (logListeners.size === 0 && (event.level === "warn" || event.level === "error")) {
+    emitWarning("LEASEHOLD_LOG", event.message);
+  }
 }
 
 /** These runtimes have no reliable exit event. Leases that remain at exit expire. */

@@ -17,6 +17,7 @@ import {
   PACKAGE_DIR,
   TEST_TIMEOUT,
   REPO_ROOT,
+  eventually,
   tempDir,
   noRedis,
   waitForWaiters,
@@ -100,7 +101,8 @@ async function startWorker(context: TestContext, source: string) {
   context.after(() => worker.dispose());
   // Starting workerd can block the event loop for seconds, which would time out a client's request.
   await worker.ready;
-  return async (path: string) => (await worker.dispatchFetch(`http://worker${path}`)).text();
+  return async (path: string, signal: AbortSignal | null = null) =>
+    (await fetch(new URL(path, await worker.ready), { signal })).text();
 }
 
 test(
@@ -116,6 +118,24 @@ test(
     await lease.release();
     const tokens: number[] = (await responses).map((body) => JSON.parse(body).fencingToken);
     assert.equal(new Set(tokens.filter((token) => token > lease.fencingToken)).size, 3);
+  },
+);
+
+test(
+  "the example worker releases if its visitor disconnects",
+  { skip: noRedis },
+  async (context) => {
+    const source = readFileSync(join(REPO_ROOT, "examples/cloudflare-worker/worker.js"), "utf8")
+      .replace('ttl: "30s"', 'ttl: "1h"')
+      .replace("// Do the work here.", "await scheduler.wait(2000); //");
+    const fetch = await startWorker(context, source);
+    await using client = connect(TRANSPORTS.ioredis(direct));
+    const visitor = new AbortController();
+    const response = fetch("/gone", visitor.signal);
+    await eventually(() => client.isLocked("path:/gone"), "the worker's lease");
+    visitor.abort();
+    await assert.rejects(response);
+    await client.withLock("path:/gone", { wait: "30s" }, () => {});
   },
 );
 

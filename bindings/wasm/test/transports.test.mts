@@ -267,3 +267,19 @@ test("unusable arguments are rejected with advice", async () => {
     await assert.rejects(async () => connect(url).acquire("x"), unsupported(/with a transport/));
   }
 });
+
+test("a waiter over HTTP backs off to one request a second", { skip: noRedis }, async () => {
+  const [name, times] = [unique(), [] as number[]];
+  const counting: typeof fetch = (...call) => (times.push(performance.now()), fetch(...call));
+  await using holder = connect(TRANSPORTS.ioredis(direct));
+  await using waiter = connect(
+    restTransport({ url: bridgeOf(direct), token: TOKEN, fetch: counting }),
+  );
+  const lease = await holder.acquire(name);
+  const waiting = waiter.withLock(name, () => {});
+  await eventually(() => times.length >= 13, "the polls");
+  await lease.release();
+  await waiting;
+  // At a constant 100 ms, these requests would take little more than a second.
+  assert.ok((times[12] ?? 0) - (times[0] ?? 0) > 3000, String(times));
+});

@@ -16,8 +16,8 @@ export interface RestOptions extends TransportOptions {
 }
 
 /**
- * Reaches Redis through an Upstash-style REST endpoint. There is no pub/sub, so the first waiter
- * polls every 100 ms and the others every 300 ms. Waiters are still served in arrival order.
+ * Reaches Redis through an Upstash-style REST endpoint. There is no pub/sub, so a waiter polls:
+ * after 100 ms at first, and once a second after 2 s. Waiters are still served in arrival order.
  *
  *     const client = connect(restTransport({ url: env.REDIS_REST_URL, token: env.REDIS_REST_TOKEN }));
  *
