@@ -237,6 +237,17 @@
         <executions>
           <execution><id>default-compile</id><phase>none</phase></execution>
           <execution><id>default-testCompile</id><phase>none</phase></execution>
+          <!-- Runs after the Kotlin compiler, because the descriptor names its packages. -->
+          <execution>
+            <id>module-descriptor</id>
+            <phase>compile</phase>
+            <goals><goal>compile</goal></goals>
+            <configuration>
+              <compileSourceRoots>
+                <root>${project.basedir}/src/main/java</root>
+              </compileSourceRoots>
+            </configuration>
+          </execution>
           <!-- Runs after the Kotlin compiler, because the Java tests use its classes. -->
           <execution>
             <id>java-test-compile</id>
@@ -246,6 +257,7 @@
               <compileSourceRoots>
                 <root>src/test/java</root>
               </compileSourceRoots>
+              <useModulePath>false</useModulePath>
               <showWarnings>true</showWarnings>
               <compilerArgs><arg>-Xlint:all</arg></compilerArgs>
             </configuration>
@@ -284,6 +296,7 @@
           <!-- The tests mostly wait, so two JVMs share the work. -->
           <forkCount>2</forkCount>
           <argLine>-XX:TieredStopAtLevel=1</argLine>
+          <useModulePath>false</useModulePath>
           <trimStackTrace>false</trimStackTrace>
           <forkedProcessExitTimeoutInSeconds>60</forkedProcessExitTimeoutInSeconds>
           <!-- A limit for the whole suite, in case a test hangs. -->

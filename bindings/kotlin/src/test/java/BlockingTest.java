@@ -213,10 +213,28 @@ class BlockingTest {
         Thread.currentThread().interrupt();
         client.close();
         assertTrue(Thread.interrupted(), "the interrupt flag must stay set");
-        // The client finishes closing in the background, and there is no event for that.
-        while (lease.isHeld()) {
-            Thread.sleep(1);
+        assertFalse(lease.isHeld());
+    }
+
+    @Test
+    void interruptedReleaseWaitsForTheStore() throws Exception {
+        for (int round = 0; round < 20; round++) {
+            BlockingLease lease = client.acquire("a", new LockOptions().ttl(LONG));
+            Thread.currentThread().interrupt();
+            assertEquals(leasehold.ReleaseStatus.RELEASED, lease.release());
+            assertTrue(Thread.interrupted(), "the interrupt flag must stay set");
+            assertFalse(other.isLocked("a"));
         }
+    }
+
+    @Test
+    void endOfLeadershipIsReported() throws Exception {
+        var ended = new CompletableFuture<leasehold.LeaseEvent>();
+        try (var leadership = client.election("primary").campaign()) {
+            leadership.onEnd(ended::complete);
+            assertFalse(ended.isDone());
+        }
+        assertTrue(ended.getNow(null) instanceof leasehold.LeaseEvent.Released);
     }
 
     @Test

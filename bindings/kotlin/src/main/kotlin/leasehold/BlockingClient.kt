@@ -360,8 +360,9 @@ public class BlockingClient internal constructor(
     public fun close(timeout: Duration): Boolean = handle.withThreadsLeases().callBlocking(Protocol.close(timeout.toText()))
 
     /** Closes the client, and waits up to one second for its leases to be released. */
-    override fun close(): Unit =
-        keepingInterrupt { handle.withThreadsLeases().callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
+    override fun close() {
+        handle.withThreadsLeases().callUninterruptibly(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText()))
+    }
 
     override fun toString(): String = client.toString()
 

@@ -69,7 +69,6 @@ public class BlockingLeadership internal constructor(leadership: Leadership) : B
     public fun proclaim(value: String): Unit = proclaim(encodeValue(value))
 
     /** Ends the leadership, and notifies the observers. */
-    @Throws(InterruptedException::class)
     public fun resign(): ReleaseStatus = release()
 }
 

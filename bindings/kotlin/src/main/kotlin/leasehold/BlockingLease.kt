@@ -49,6 +49,14 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     public fun onLost(callback: Consumer<LostReason>): Unit = lease.onLost(callback::accept)
 
     /**
+     * Calls [callback] once when the lease ends, whether it is lost, released or detached. For a leadership, that includes
+     * resigning and closing the client. It runs on a background thread, or in the call that ends the lease.
+     *
+     *     leadership.onEnd(event -> scheduler.pause());
+     */
+    public fun onEnd(callback: Consumer<LeaseEvent>): Unit = lease.onEnd("end callback", callback::accept)
+
+    /**
      * Makes a loss of the lease interrupt the calling thread, so that work which blocks stops early. If the lease has been
      * lost, the thread is interrupted immediately.
      *
@@ -116,15 +124,15 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     public fun detach(): String = lease.detachBlocking()
 
     /**
-     * Releases the lock. It is safe to call repeatedly. After an interrupt, the release continues in the background.
+     * Releases the lock. It is safe to call repeatedly. It waits for the store for at most a second, even if the thread is
+     * interrupted. The interrupt remains set.
      *
      * @return the outcome. Unlike [close], this returns a loss as [ReleaseStatus.LOST] instead of throwing.
      */
-    @Throws(InterruptedException::class)
     public fun release(): ReleaseStatus = lease.releaseBlocking()
 
     /**
-     * Releases the lock. An interrupt only ends the wait for the store, and remains set.
+     * Releases the lock, like [release].
      *
      * @throws LockLostException if the lease was lost.
      */

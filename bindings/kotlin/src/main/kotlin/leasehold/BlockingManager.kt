@@ -128,8 +128,9 @@ public class BlockingManager internal constructor(
     public fun close(timeout: Duration): Boolean = handle.withThreadsLeases().callBlocking(Protocol.close(timeout.toText()))
 
     /** Closes the clients of all stores, and waits up to one second for their leases to be released. */
-    override fun close(): Unit =
-        keepingInterrupt { handle.withThreadsLeases().callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
+    override fun close() {
+        handle.withThreadsLeases().callUninterruptibly(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText()))
+    }
 
     override fun toString(): String = manager.toString()
 }

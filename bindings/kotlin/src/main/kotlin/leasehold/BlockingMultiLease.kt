@@ -59,7 +59,6 @@ public class BlockingMultiLease internal constructor(private val leases: MultiLe
     public fun cancelMinHold(): Unit = combined.cancelMinHold()
 
     /** Releases all leases in one request. Returns [ReleaseStatus.LOST] if any was lost. */
-    @Throws(InterruptedException::class)
     public fun release(): ReleaseStatus = combined.release()
 
     /** Releases all leases, and throws [LockLostException] if any was lost. See [BlockingLease.close]. */

@@ -39,7 +39,12 @@ internal object Dispatcher {
     private val ids = AtomicLong()
     private val immediateCompletions = AtomicInteger()
     private val waiters = ConcurrentHashMap<Long, () -> Unit>()
-    private val lossListeners = ConcurrentHashMap<Long, () -> Unit>()
+    private val lossListeners = ConcurrentHashMap<Long, LossListener>()
+
+    /** Held to claim a loss listener, so that [reportingLosses] gets all of its own. */
+    private val claiming = Any()
+
+    private class LossListener(val lease: LeaseHandle, val report: () -> Unit)
 
     val lossListenerCount: Int get() = lossListeners.size
 
@@ -97,13 +102,27 @@ internal object Dispatcher {
     fun addLossListener(lease: LeaseHandle, listener: () -> Unit): Long {
         val queue = queue
         val id = ids.incrementAndGet()
-        lossListeners[id] = { scope.launch { listener() } }
+        lossListeners[id] = LossListener(lease, listener)
         lease.notifyLost(queue, id)
         return id
     }
 
     fun removeLossListener(id: Long) {
         lossListeners.remove(id)
+    }
+
+    /** Runs [action], and then the listeners of the leases that it has ended, in the calling thread. */
+    fun <T> reportingLosses(action: () -> T): T {
+        val claimed = ArrayList<LossListener>()
+        val result = synchronized(claiming) {
+            action().also {
+                for ((id, listener) in lossListeners) {
+                    if (listener.lease.lostReason() != null) lossListeners.remove(id)?.let(claimed::add)
+                }
+            }
+        }
+        claimed.forEach { it.report() }
+        return result
     }
 
     /** Survives every error, even an `OutOfMemoryError`, because all waiting callers would hang without it. */
@@ -115,7 +134,10 @@ internal object Dispatcher {
 
     private fun complete(id: Long) {
         try {
-            (waiters.remove(id) ?: lossListeners.remove(id))?.invoke()
+            waiters.remove(id)?.invoke()
+            if (lossListeners.containsKey(id)) {
+                scope.launch { synchronized(claiming) { lossListeners.remove(id) }?.report?.invoke() }
+            }
         } catch (error: Throwable) {
             // For example, the coroutine's dispatcher was closed.
             runCatching { Log.warn("cannot deliver the result of an operation", error) }

@@ -114,11 +114,16 @@ public open class Lease internal constructor(
      *     lease.onLost { reason -> println("lost the lock: $reason") }
      */
     public fun onLost(callback: (LostReason) -> Unit) {
+        onEnd("loss callback") { event -> if (event is LeaseEvent.Lost) callback(event.reason) }
+    }
+
+    /** Calls [callback] once when the lease has ended. The log calls it [what] if it fails. */
+    internal fun onEnd(what: String, callback: (LeaseEvent) -> Unit) {
         listenForLoss()
         ROOTS.add(this)
         end.invokeOnCompletion {
             ROOTS.remove(this)
-            (end.getCompleted() as? LeaseEvent.Lost)?.let { event -> logFailure("loss callback") { callback(event.reason) } }
+            logFailure(what) { callback(end.getCompleted()) }
         }
     }
 
@@ -249,9 +254,7 @@ public open class Lease internal constructor(
 
     /** Releases the lease at the end of a blocking scope, and throws if it was lost. An interrupt only ends the wait. */
     internal fun closeBlocking() {
-        var status: ReleaseStatus? = null
-        keepingInterrupt { status = releaseBlocking() }
-        if (status == ReleaseStatus.LOST || status == null && lostReason != null) {
+        if (releaseBlocking() == ReleaseStatus.LOST) {
             throw lostError()
         }
     }

@@ -30,6 +30,9 @@ public class Lock internal constructor(internal val handle: Handle, internal val
      *         lease.release()
      *     }
      *
+     * Limit the wait with the option `wait`. Do not return the lease from `withTimeout` or `withContext`: if they are cancelled
+     * just after the grant, they discard it, and the lock stays held.
+     *
      * @throws LockTimeoutException if the wait expires.
      * @throws InvalidInputException if the name or an option is invalid.
      * @throws StoreUnavailableException if the wait expires during an outage, or the store has never responded.

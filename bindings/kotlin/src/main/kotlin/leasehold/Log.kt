@@ -9,8 +9,8 @@ import org.slf4j.LoggerFactory
 /**
  * Writes to the SLF4J logger `leasehold`.
  *
- * Without an SLF4J provider, the core's events are discarded. The wrapper's own warnings report bugs in the application,
- * so they then go to `System.Logger`, or on Android to `java.util.logging`, which writes to Logcat.
+ * Without an SLF4J provider, only warnings and errors are written. They go to `System.Logger`, or on Android to
+ * `java.util.logging`, which writes to Logcat.
  */
 internal object Log {
     private const val NAME = "leasehold"
@@ -19,10 +19,8 @@ internal object Log {
     private val logger: Logger? = if (hasProvider()) LoggerFactory.getLogger(NAME) else null
 
     private val forwarder by lazy {
-        logger?.let { logger ->
-            val events = EventStream(rootHandle, Protocol.logs())
-            Dispatcher.scope.launch { events.asFlow().collect { runCatching { write(logger, it) } } }
-        }
+        val events = EventStream(rootHandle, Protocol.logs())
+        Dispatcher.scope.launch { events.asFlow().collect { runCatching { write(it) } } }
     }
 
     /** Starts forwarding the core's events, unless that has been done. It uses only daemon threads. */
@@ -43,11 +41,13 @@ internal object Log {
         System.getLogger(NAME).log(System.Logger.Level.WARNING, message, error)
     }
 
-    private fun write(logger: Logger, event: LogEvent) = when (event.level) {
-        LogLevel.DEBUG -> logger.debug(event.message)
-        LogLevel.INFO -> logger.info(event.message)
-        LogLevel.WARN -> logger.warn(event.message)
-        LogLevel.ERROR -> logger.error(event.message)
+    private fun write(event: LogEvent) {
+        when (event.level) {
+            LogLevel.DEBUG -> logger?.debug(event.message)
+            LogLevel.INFO -> logger?.info(event.message)
+            LogLevel.WARN -> warn(event.message)
+            LogLevel.ERROR -> logger?.error(event.message) ?: warn(event.message)
+        }
     }
 
     /** Checks the ways in which SLF4J 2 and SLF4J 1.7 find a provider. */

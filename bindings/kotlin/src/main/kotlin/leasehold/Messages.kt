@@ -33,6 +33,12 @@ internal suspend fun <T> Handle.call(request: Request<T>, lock: String? = null):
 internal fun <T> Handle.callBlocking(request: Request<T>, lock: String? = null): T =
     request.decode(start(request).awaitResponseBlocking(lock))
 
+/** Like [callBlocking], for a request that has a short time limit. An interrupt remains set. */
+internal fun <T> Handle.callUninterruptibly(request: Request<T>): T = start(request).use {
+    it.blockUntilDone(interruptible = false)
+    request.decode(mapFailure { it.takeResponse() })
+}
+
 /** Sends a request that needs no store, and therefore finishes immediately. */
 internal fun <T> Handle.callLocal(request: Request<T>, lock: String? = null): T =
     request.decode(start(request).use { mapFailure(lock) { it.takeResponse() } })
@@ -57,10 +63,10 @@ internal suspend fun Operation.awaitStatus(lock: String): ReleaseStatus = use {
     checkNotNull(statusWithin(0u, lock))
 }
 
-/** Blocks until this release has finished, closes it, and returns its status. */
+/** Blocks until this release has finished, closes it, and returns its status. An interrupt remains set. */
 internal fun Operation.awaitStatusBlocking(lock: String): ReleaseStatus = use {
     var status: ReleaseStatus? = null
-    blockUntilDone(interruptible = true) { millis ->
+    blockUntilDone(interruptible = false) { millis ->
         status = statusWithin(millis, lock)
         status != null
     }

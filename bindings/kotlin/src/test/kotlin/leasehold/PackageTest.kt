@@ -177,6 +177,20 @@ internal class PackageTest {
         }
     }
 
+    @Test
+    fun `the jar works on the module path`() {
+        val directory = tempDir()
+        val descriptor = directory.resolve("module-info.java").apply { writeText("module app { requires leasehold; }") }
+        val source = directory.resolve("First.java").apply { writeText("package app;\n" + java.io.File("src/test/java/First.java").readText()) }
+        val modules = classPath.joinToString(File.pathSeparator)
+        val javac = javax.tools.ToolProvider.getSystemJavaCompiler()
+        assertEquals(0, javac.run(null, null, null, "-p", modules, "-d", "$directory/out", "$descriptor", "$source"))
+        val options = listOf("-p", modules + File.pathSeparator + "$directory/out")
+        val child = startJvm("", "--module=app/app.First", options = options, env = mapOf("LEASEHOLD_URL" to "memory://"))
+        val result = awaitExit(child, "the module")
+        assertEquals(0, result.exitCode, result.stderr)
+    }
+
     /** Before you add one, check that it does not change the configuration of Spring, as most JSON libraries do. */
     @Test
     fun `the jar brings only the expected libraries`() {

@@ -9,6 +9,7 @@ import kotlin.test.assertTrue
 import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.minutes
 import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.runBlocking
 import leasehold.testing.TestStore
 import org.junit.jupiter.api.Test
@@ -40,6 +41,21 @@ internal class TestStoreTest {
                 assertFalse(lease.isHeld)
                 awaitCancellation()
             }
+        }
+    }
+
+    @Test
+    fun `a block is cancelled before the call that loses its lease returns`(): Unit = runBlocking {
+        repeat(100) { round ->
+            var continued = false
+            assertFailsWith<LockLostException> {
+                client.withLock("a", ttl = 1.minutes, renew = false) {
+                    if (round % 2 == 0) store.lose("a") else store.advance(1.hours)
+                    ensureActive()
+                    continued = true
+                }
+            }
+            assertFalse(continued, "round $round")
         }
     }
 

@@ -3,6 +3,7 @@ package leasehold.testing
 import kotlin.time.Duration
 import kotlin.time.toKotlinDuration
 import leasehold.Client
+import leasehold.Dispatcher
 import leasehold.Protocol
 import leasehold.callLocal
 import leasehold.clientSpec
@@ -18,7 +19,8 @@ import leasehold.toText
  *     store.lose("job")
  *     assertFalse(lease.isHeld)
  *
- * A lease's properties reflect each call immediately. Callbacks and cancellation follow on another thread.
+ * A loss takes effect before [lose] or [advance] returns: its callbacks have run, and its `withLock` block is cancelled. A test
+ * is therefore deterministic, also in the virtual time of `runTest`.
  */
 public class TestStore {
     private val handle = rootHandle.open(Protocol.openTestStore())
@@ -35,11 +37,11 @@ public class TestStore {
     public fun client(): Client = Client(handle.open(Protocol.connectTestStore(clientSpec())))
 
     /** Moves the clock forward. The renewals, expiries and timeouts within [duration] happen before it returns. */
-    public fun advance(duration: Duration): Unit = handle.callLocal(Protocol.advance(duration.toText()))
+    public fun advance(duration: Duration): Unit = Dispatcher.reportingLosses { handle.callLocal(Protocol.advance(duration.toText())) }
 
     /** Moves the clock forward by a Java duration. */
     public fun advance(duration: java.time.Duration): Unit = advance(duration.toKotlinDuration())
 
     /** Makes all holders of a lock lose their leases immediately, and returns whether there was one. */
-    public fun lose(name: String): Boolean = handle.callLocal(Protocol.lose(name), name)
+    public fun lose(name: String): Boolean = Dispatcher.reportingLosses { handle.callLocal(Protocol.lose(name), name) }
 }
