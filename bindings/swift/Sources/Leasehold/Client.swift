@@ -343,10 +343,12 @@ public final class Client: Sendable {
 }
 
 extension ClientSpec {
+    /// Returns the options of a new client or manager, and makes sure that its log events are forwarded.
     static func swift(
         deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil, metrics: MetricsOptions? = nil
     ) -> ClientSpec {
-        ClientSpec(
+        LeaseholdLog.forwardCoreEvents()
+        return ClientSpec(
             language: "swift", auditFile: auditFile, deadlockSearchDepth: deadlockSearchDepth, metrics: metrics?.spec,
             retry: retry?.spec)
     }

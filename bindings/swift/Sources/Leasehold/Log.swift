@@ -4,11 +4,11 @@ internal import LeaseholdNative
 /// The destination of leasehold's log events in this process.
 ///
 /// ```swift
-/// try LeaseholdLog.setHandler { event in print("[\(event.level)] \(event.message)") }
+/// LeaseholdLog.setHandler { event in print("[\(event.level)] \(event.message)") }
 /// ```
 ///
-/// Failed renewals, reconnects and lost leases are warnings. Without a handler they are discarded. The
-/// warnings about an unreachable lease and a failed job concern the application's code, so they then go to stderr.
+/// What no caller is told is a warning, such as a loss without a listener, or a wait without a limit that
+/// has lasted 10 s. Without a handler, warnings and errors go to stderr.
 public enum LeaseholdLog {
     private struct State {
         var handler: (@Sendable (LogEvent) -> Void)?
@@ -18,13 +18,9 @@ public enum LeaseholdLog {
     private static let state = Mutex(State())
 
     /// Replaces the handler, or removes it if `handler` is nil. It is called on any thread, and should not block.
-    public static func setHandler(_ handler: (@Sendable (LogEvent) -> Void)?) throws {
+    public static func setHandler(_ handler: (@Sendable (LogEvent) -> Void)?) {
         // The old handler is deinitialized outside the mutex, because it may own a lease that logs.
-        let old = try state.withLock { state in
-            if handler != nil && !state.isForwarding {
-                try forwardCoreEvents()
-                state.isForwarding = true
-            }
+        let old = state.withLock { state in
             defer { state.handler = handler }
             return state.handler
         }
@@ -32,20 +28,29 @@ public enum LeaseholdLog {
     }
 
     static func warn(_ message: String) {
-        guard let handler = state.withLock({ $0.handler }) else {
-            try? FileHandle.standardError.write(contentsOf: Data("leasehold: warning: \(message)\n".utf8))
-            return
-        }
-        handler(LogEvent(level: .warn, message: message))
+        write(LogEvent(level: .warn, message: message))
     }
 
-    private static func forwardCoreEvents() throws {
-        _ = try Dispatcher.shared()
-        let subscription = try Handle.root.subscribe(Messages.logs())
-        Task.detached {
-            for try await event in EventStream<LogEvent>(lock: nil, subscribe: { subscription }) {
-                state.withLock { $0.handler }?(event)
+    /// Starts forwarding the core's events, unless that has been done. After a failure, the next call tries again.
+    static func forwardCoreEvents() {
+        state.withLock { state in
+            guard !state.isForwarding, (try? Dispatcher.shared()) != nil,
+                let subscription = try? Handle.root.subscribe(Messages.logs())
+            else { return }
+            state.isForwarding = true
+            Task.detached {
+                for try await event in EventStream<LogEvent>(lock: nil, subscribe: { subscription }) {
+                    write(event)
+                }
             }
+        }
+    }
+
+    private static func write(_ event: LogEvent) {
+        if let handler = state.withLock({ $0.handler }) {
+            handler(event)
+        } else if event.level == .warn || event.level == .error {
+            try? FileHandle.standardError.write(contentsOf: Data("leasehold: warning: \(event.message)\n".utf8))
         }
     }
 }

@@ -88,8 +88,8 @@ final class LossTests: XCTestCase {
 
     func testAnUnreachableLeaseStaysHeldAndLogsOneWarning() async throws {
         let messages = Mutex<[String]>([])
-        try LeaseholdLog.setHandler { event in messages.withLock { $0.append(event.message) } }
-        defer { try? LeaseholdLog.setHandler(nil) }
+        LeaseholdLog.setHandler { event in messages.withLock { $0.append(event.message) } }
+        defer { LeaseholdLog.setHandler(nil) }
         func warnings(about name: String) -> Int {
             messages.withLock { $0.filter { $0.contains(name) && $0.contains("unreachable") }.count }
         }
@@ -111,8 +111,8 @@ final class LossTests: XCTestCase {
 
     func testALossIsLogged() async throws {
         let warnings = Mutex<[String]>([])
-        try LeaseholdLog.setHandler { event in if event.level == .warn { warnings.withLock { $0.append(event.message) } } }
-        defer { try? LeaseholdLog.setHandler(nil) }
+        LeaseholdLog.setHandler { event in if event.level == .warn { warnings.withLock { $0.append(event.message) } } }
+        defer { LeaseholdLog.setHandler(nil) }
         let store = try TestStore()
         let lease = try await store.client().lock("logged").acquire()
         try store.lose("logged")
