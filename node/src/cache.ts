@@ -65,7 +65,7 @@ const KEYS = [
 
 /**
  * A cache that all clients of a store share, from `client.cache(name, { ttl })`. Keep this object,
- * because it owns the local tier. See docs/cache.md.
+ * because it owns the local tier. See docs/recipes/cache.md.
  *
  * @example
  * ```js

@@ -44,7 +44,7 @@ export interface ClientOptions extends PlatformOptions {
    * Supplies the credentials of each new connection to Redis or a SQL database, such as the tokens of
    * a cloud identity. If it fails or takes more than 4 s, the store counts as unavailable. A manager
    * uses it for all of its stores. Other stores and WebAssembly throw `UnsupportedError`. See
-   * docs/credentials.md.
+   * docs/operations/credentials.md.
    */
   readonly credentials?: CredentialsProvider | undefined;
 }
@@ -225,7 +225,7 @@ export abstract class ClientBase implements AsyncDisposable {
     return new EventStream(subscribe(this.handle, topic), topic.convert, undefined, signal);
   }
 
-  /** Returns the metrics in the Prometheus text format. See docs/metrics.md. */
+  /** Returns the metrics in the Prometheus text format. See docs/operations/metrics.md. */
   metricsText(): string {
     return callSync(this.handle, protocol.metricsText());
   }

@@ -1,4 +1,4 @@
-/** A manager's configuration as an object. The keys are those of the TOML file in docs/manager.md. */
+/** A manager's configuration as an object. The keys are those of the TOML file in docs/how-to/manager.md. */
 
 import { InvalidInputError } from "./errors.js";
 import type { Duration, OnUnavailable } from "./options.js";

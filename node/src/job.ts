@@ -35,7 +35,7 @@ export interface JobOptions extends RunOnceOptions {
   readonly timezone?: string | undefined;
   /** The period between ticks, counted from the Unix epoch. */
   readonly every?: Duration | undefined;
-  /** Which missed ticks run. Default `"skip"`. See docs/job.md. */
+  /** Which missed ticks run. Default `"skip"`. See docs/recipes/job.md. */
   readonly missed?: "skip" | "latest" | "all" | undefined;
   /** How late a tick may start under `"skip"`. Default 1 minute. */
   readonly grace?: Duration | undefined;

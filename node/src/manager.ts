@@ -50,7 +50,7 @@ export class Manager extends ClientBase {
   /**
    * Creates a manager.
    *
-   * @param config - The keys of docs/manager.md. A numeric duration is in milliseconds.
+   * @param config - The keys of docs/how-to/manager.md. A numeric duration is in milliseconds.
    * @param options - The options for all of its stores.
    * @throws `InvalidInputError` if the configuration is invalid.
    */

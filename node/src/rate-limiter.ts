@@ -19,7 +19,7 @@ import {
 
 /** The options of `client.rateLimiter`. */
 export interface RateLimiterOptions {
-  /** Default `"sliding_window"`. See docs/rate-limiter.md. */
+  /** Default `"sliding_window"`. See docs/recipes/rate-limiter.md. */
   readonly algorithm?: "sliding_window" | "token_bucket" | undefined;
   /** How many permits a token bucket holds. Default: the limit. */
   readonly burst?: number | undefined;

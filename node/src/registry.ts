@@ -40,7 +40,7 @@ export interface ServiceInstance extends Omit<records.ServiceInstance, "metadata
 /** The stream of a service's lists of instances, from `service.watch()`. */
 export type ServiceWatcher = EventStream<ServiceInstance[]>;
 
-/** The instances of one service, from `client.service(name)`. See docs/registry.md. */
+/** The instances of one service, from `client.service(name)`. See docs/recipes/registry.md. */
 export class Service {
   /** The service's name. */
   readonly name: string;

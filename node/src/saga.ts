@@ -88,7 +88,7 @@ export interface SagaStatus<I = unknown>
   extends Omit<records.SagaStatus, "input" | "results">, SagaValues<I> {}
 
 /**
- * The definition of a saga, from `client.saga(name, steps)`. See docs/saga.md.
+ * The definition of a saga, from `client.saga(name, steps)`. See docs/recipes/saga.md.
  *
  * A step's failure is reported in the returned status. A call that runs steps rejects with
  * `InvalidInputError`, `LockLostError`, a store error or the reason of its `signal`. A saga that had

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import anyio
+import anyio.lowlevel
 import leasehold
 import pytest
 import trio
@@ -38,7 +39,7 @@ def test_a_loss_cancels_the_block_and_its_tasks(backend: str) -> None:
                 tasks.start_soon(anyio.sleep_forever)
                 store.lose("a")
                 await anyio.sleep_forever()
-        await anyio.sleep(0)
+        await anyio.lowlevel.checkpoint()
 
     anyio.run(main, backend=backend)
 
@@ -98,7 +99,13 @@ def test_recipes_run_both_kinds_of_function(client: leasehold.Client) -> None:
 
     async def main() -> None:
         assert await client.cache("numbers", ttl=60).get_or_compute_async("a", load) == 7
-        assert await client.run_once_async("job", "8000h", lambda tick: None)
+        ran = trio.Event()
+        token = trio.lowlevel.current_trio_token()
+        job = client.scheduled("job", every=1)(lambda tick: token.run_sync_soon(ran.set))
+        async with trio.open_nursery() as tasks:
+            tasks.start_soon(job.run_async)
+            await ran.wait()
+            await job.stop_async()
 
     trio.run(main)
 

@@ -30,7 +30,7 @@ impl Store {
     }
 
     /// Returns the acquires per second to plan for on one shard: at most two thirds of what
-    /// `docs/advisor.md` reports as measured.
+    /// `docs/stores/advisor.md` reports as measured.
     pub(super) const fn rate(self) -> u32 {
         match self {
             Self::Sqlite | Self::Etcd => 2_000,

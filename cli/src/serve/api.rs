@@ -1,4 +1,4 @@
-//! The endpoints that describe locks. `docs/dashboard.md` documents them.
+//! The endpoints that describe locks. `docs/operations/dashboard.md` documents them.
 
 use std::sync::Arc;
 

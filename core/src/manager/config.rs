@@ -59,7 +59,7 @@ pub struct Config {
     /// The stores, keyed by the names that rules use to refer to them.
     pub stores: BTreeMap<String, StoreConfig>,
     /// Groups of stores over which names are spread by consistent hashing. A rule refers to a group
-    /// as it does to a store. All clients must use the same lists: see `docs/sharding.md`.
+    /// as it does to a store. All clients must use the same lists: see `docs/how-to/sharding.md`.
     pub shards: BTreeMap<String, Vec<String>>,
     /// The values for fields that a rule leaves unset. If there are multiple stores and no default
     /// store, every rule must specify a store, and names that match no rule are rejected.

@@ -225,7 +225,7 @@ fn distinct_names_do_not_grow_the_metrics_or_displace_the_hottest() {
 
 #[test]
 fn every_metric_is_documented() {
-    let page = include_str!("../../../docs/metrics.md");
+    let page = include_str!("../../../docs/operations/metrics.md");
     let families = leasehold::connect("memory://").unwrap().metrics().unwrap().families;
     for family in &families {
         let suffix = if family.kind == MetricKind::Counter { "_total" } else { "" };

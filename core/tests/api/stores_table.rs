@@ -1,4 +1,4 @@
-//! Generates the tables of capabilities in `docs/stores.md`. The shared suites ignore the cases
+//! Generates the tables of capabilities in `docs/stores/README.md`. The shared suites ignore the cases
 //! that a store does not support, so only this test notices if a store drops a capability.
 
 use leasehold_testkit::suite::Need;
@@ -70,5 +70,5 @@ fn documented_capabilities_are_current() {
         ("ZooKeeper", "zookeeper://host"),
     ];
     let table = [FEATURES, WAITING].map(|columns| table(columns, &stores)).join("\n");
-    assert!(include_str!("../../../docs/stores.md").contains(&table), "expected:\n{table}");
+    assert!(include_str!("../../../docs/stores/README.md").contains(&table), "expected:\n{table}");
 }

@@ -27,7 +27,7 @@ pub(crate) fn assert_findings(url: &str, expected: &[&str]) {
 pub(crate) fn assert_matches(findings: &[Finding], expected: &[&str]) {
     let matches = |(finding, expected): (&Finding, &&str)| {
         let (head, part) = expected.split_once(": ").expect("a colon");
-        let documented = include_str!("../../../docs/doctor.md");
+        let documented = include_str!("../../../docs/operations/doctor.md");
         assert!(documented.contains(&format!("`{}`", finding.code)), "{finding:?} is undocumented");
         head == format!("{} {}", finding.severity.name(), finding.code)
             && finding.message.contains(part)

@@ -80,6 +80,15 @@ fn mentioned_paths_exist() {
     assert!(mentioned > 20, "only {mentioned} paths were found in the pages");
 }
 
+#[test]
+fn the_index_links_to_every_page() {
+    let index = page("docs/README.md");
+    for name in pages().iter().filter_map(|name| name.strip_prefix("docs/")) {
+        let is_guide = name != "README.md" && !name.starts_with("site/");
+        assert!(!is_guide || index.contains(&format!("]({name})")), "the index lacks {name}");
+    }
+}
+
 /// Maven compiles these files with the tests, so the READMEs must quote them verbatim.
 #[test]
 fn kotlin_and_java_snippets_match_compiled_sources() {
@@ -103,7 +112,7 @@ fn row(text: &str, first: &str) -> Option<Vec<String>> {
 
 #[test]
 fn every_error_code_and_lost_reason_is_documented() {
-    let text = page("docs/errors.md");
+    let text = page("docs/concepts/errors.md");
     for &kind in ErrorKind::ALL {
         let cells = row(&text, kind.code()).unwrap_or_else(|| panic!("no row for {kind:?}"));
         assert_eq!(cells[2] == "yes", kind.is_retryable(), "{kind:?} in {cells:?}");

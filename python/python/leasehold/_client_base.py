@@ -197,7 +197,7 @@ class _ClientBase(Source):
         return LockEventStream(self._handle)
 
     def metrics_text(self) -> str:
-        """Returns this process's metrics in the Prometheus text format. See docs/metrics.md."""
+        """Returns this process's metrics in Prometheus's format. See docs/operations/metrics.md."""
         return call_local(self._handle, _protocol.metrics_text())
 
     def stats(self) -> Stats:

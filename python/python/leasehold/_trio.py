@@ -1,4 +1,4 @@
-"""Waiting in Trio tasks. A callback thread reads the completions, and wakes the task through its run."""
+"""Waiting in Trio tasks. A callback thread reads the completions, and wakes the tasks."""
 
 from __future__ import annotations
 
@@ -87,10 +87,10 @@ class TrioScope:
         self._is_armed = False
 
     async def leave(self, error: BaseException | None, release: Operation) -> bool:
-        """Leaves the scope, and waits for ``release``. Returns whether ``error`` is only the loss."""
+        """Leaves the scope, and awaits ``release``. Returns whether ``error`` is only the loss."""
         self.disarm()
         try:
-            # If the body has raised a group, this raises the part that is not the cancellation.
+            # Of a group, this raises the part that is not the cancellation.
             if error is None:
                 self._scope.__exit__(None, None, None)
                 return False

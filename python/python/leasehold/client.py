@@ -79,7 +79,7 @@ def connect(
         credentials: A function or an async function that returns the password, or
             ``(username, password)``, for each new connection to Redis or a SQL database. It runs in
             a daemon thread with its own event loop. If it raises or takes more than 4 s, the store
-            counts as unavailable. See docs/credentials.md.
+            counts as unavailable. See docs/operations/credentials.md.
 
     Raises:
         InvalidInput: The URL or an option is invalid.
@@ -195,7 +195,7 @@ class Client(_ClientBase, _Recipes):
             on_unavailable (str): What happens during a store outage. ``"wait"``, the default,
                 retries until the wait expires. ``"fail"`` raises ``StoreUnavailable`` early.
                 ``"local"`` grants a ``degraded`` lease, **which does not exclude other processes**.
-                See docs/outages.md.
+                See docs/operations/outages.md.
             note (str): Free text of at most 256 bytes, which ``inspect`` shows.
 
         Raises:

@@ -127,8 +127,8 @@ class Job:
             self._thread = thread
         elif running_loop() is None:
             raise RuntimeError(
-                f"job {self._name!r} is an async def: start it in an event loop of asyncio, or with "
-                "Trio's nursery.start_soon(job.run_async)"
+                f"job {self._name!r} is an async def: start it in an event loop of asyncio, "
+                "or with Trio's nursery.start_soon(job.run_async)"
             )
         else:
             self._task = spawn(self._serve_async())
@@ -244,7 +244,7 @@ def _require_threads(name: str) -> None:
     """Before version 2.0.27, uWSGI lets a thread start, but by default never lets it run."""
     if not getattr(sys.modules.get("uwsgi"), "has_threads", True):
         raise RuntimeError(
-            f"cannot start job {name!r}, because uWSGI runs no threads: set its option enable-threads"
+            f"cannot start job {name!r}, because uWSGI runs no threads: set enable-threads"
         )
 
 

@@ -34,7 +34,7 @@ class Manager(_ClientBase):
     Threads and tasks may share a manager.
 
     Args:
-        config: The keys of docs/manager.md. A numeric duration is in seconds.
+        config: The keys of docs/how-to/manager.md. A numeric duration is in seconds.
         deadlock_search_depth: See ``connect``.
         audit: See ``connect``.
 
@@ -80,7 +80,7 @@ class Manager(_ClientBase):
         """Creates a manager from TOML text.
 
         Args:
-            config: The configuration. See docs/manager.md.
+            config: The configuration. See docs/how-to/manager.md.
             deadlock_search_depth: See ``connect``.
             audit: See ``connect``.
 
@@ -105,7 +105,7 @@ class Manager(_ClientBase):
         """Creates a manager from a TOML file.
 
         Args:
-            path: The file. See docs/manager.md.
+            path: The file. See docs/how-to/manager.md.
             deadlock_search_depth: See ``connect``.
             audit: See ``connect``.
 

@@ -222,7 +222,7 @@ public final class Client: Sendable {
     /// ```
     public func events() throws -> EventStream<LockEvent> { try handle.lockEvents() }
 
-    /// Returns the metrics in the Prometheus text format. `docs/metrics.md` lists them.
+    /// Returns the metrics in the Prometheus text format. `docs/operations/metrics.md` lists them.
     public func metricsText() throws -> String { try handle.callLocal(Messages.metricsText()) }
 
     /// Returns the counts and percentiles of all locks together, and of the hottest ones.

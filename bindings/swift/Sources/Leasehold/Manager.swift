@@ -2,7 +2,7 @@ internal import LeaseholdNative
 
 /// Creates locks by name. One configuration sets each name's store, type and options.
 ///
-/// `docs/manager.md` lists the keys of the configuration. A manager connects to a store when it is first used.
+/// `docs/how-to/manager.md` lists the keys of the configuration. A manager connects to a store when it is first used.
 ///
 /// ```swift
 /// let manager = try Manager(file: "locks.toml")

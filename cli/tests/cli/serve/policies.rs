@@ -135,7 +135,7 @@ fn longer_ttl_is_recommended_for_leases_that_expire_but_not_for_released_ones() 
 
 #[test]
 fn documented_configuration_is_valid() {
-    let page = include_str!("../../../../docs/dashboard.md");
+    let page = include_str!("../../../../docs/operations/dashboard.md");
     let example = page.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
     let manager = leasehold::manager::Manager::from_toml(example).unwrap();
     assert!(manager.config().operations.policy("report:daily").unwrap().1.force_release);

@@ -1,4 +1,4 @@
-//! The names, types and values of a client's metrics. `docs/metrics.md` lists them.
+//! The names, types and values of a client's metrics. `docs/operations/metrics.md` lists them.
 
 use super::Monitor;
 use super::counters::{Counters, FAILURE_REASONS};

@@ -1,5 +1,5 @@
 //! The results of [`Client::diagnose`](crate::Client::diagnose). The checks are in each store's
-//! `diagnose.rs`, and `docs/doctor.md` lists them.
+//! `diagnose.rs`, and `docs/operations/doctor.md` lists them.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;

@@ -248,7 +248,7 @@ pub(super) async fn check_commands(
     }
     if !denied.is_empty() {
         let message = format!("the user may not run {}", denied.join(", "));
-        let fix = "give the user the ACL in docs/redis.md or docs/redlock.md, for all keys with the \
+        let fix = "give the user the ACL in docs/stores/redis.md or docs/stores/redlock.md, for all keys with the \
                    URL's prefix, and do not disable these commands with rename-command";
         findings.push(Finding::new(Severity::Error, "MISSING_PERMISSION", message, fix));
     }

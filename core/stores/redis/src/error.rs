@@ -25,10 +25,10 @@ pub(super) enum Failure {
     CannotPersist,
     #[error(": check the user and password (without a user, write redis://:password@host)")]
     Authentication,
-    #[error(": docs/redis.md lists the rights that the user needs")]
+    #[error(": docs/stores/redis.md lists the rights that the user needs")]
     Permission,
     #[error(
-        ": leasehold's locks are Lua scripts, so the server must allow EVAL and EVALSHA (see docs/redis.md)"
+        ": leasehold's locks are Lua scripts, so the server must allow EVAL and EVALSHA (see docs/stores/redis.md)"
     )]
     ScriptsForbidden,
     #[error(": the server is sharded; for Redis Cluster, use redis+cluster://")]

@@ -9,8 +9,7 @@ use super::{SqlUrl, Vendor};
 
 const MAX_QUOTED_CHARS: usize = 300;
 /// MySQL reports a missing table as a missing privilege, unless the user may access it.
-const PERMISSION_ADVICE: &str =
-    ": create the tables with `leasehold migrate`, and grant the privileges listed in docs/sql.md";
+const PERMISSION_ADVICE: &str = ": create the tables with `leasehold migrate`, and grant the privileges listed in docs/stores/sql.md";
 
 /// The columns of one result row, as text.
 pub(super) type Row = Vec<Option<String>>;

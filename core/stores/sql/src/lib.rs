@@ -1,4 +1,4 @@
-//! The store for PostgreSQL, MySQL and MariaDB. `docs/sql.md` describes its behaviour.
+//! The store for PostgreSQL, MySQL and MariaDB. `docs/stores/sql.md` describes its behaviour.
 //!
 //! Each lock is one row, which contains its exclusive lease and its tombstones. Each reader, permit holder
 //! and waiter is a row of its own. All times come from the database's clock.

@@ -50,7 +50,8 @@ impl Database {
             leases.iter().cloned().partition(|lease| self.notifier.forget(lease.attempt_id));
         let mut progress = Progress::default();
         if tombstone_ttl.is_some() {
-            let prunes = |lease: &LeaseRef| lease.attempt_id.as_bytes()[15] % PRUNE_INTERVAL == 0;
+            let prunes =
+                |lease: &LeaseRef| lease.attempt_id.as_bytes()[15].is_multiple_of(PRUNE_INTERVAL);
             if !leases.iter().any(prunes) {
                 self.dequeue(&leases, tombstone_ttl, &mut progress).await?;
             }

@@ -197,8 +197,7 @@ async fn check_permissions(connection: &Connection, env: &Env) -> Result<Option<
             }
             Err(zk::Error::NoAuth) => {
                 let message = format!("the user may not create nodes under {parent}/");
-                let fix =
-                    "check the URL's login, and grant it create and read as in docs/zookeeper.md";
+                let fix = "check the URL's login, and grant it create and read as in docs/stores/zookeeper.md";
                 return Ok(Some(Finding::new(Severity::Error, "MISSING_PERMISSION", message, fix)));
             }
             Err(error) => return Err(connection.error(error)),

@@ -2,7 +2,7 @@
 //!
 //! Each holder or waiter owns one ephemeral sequential node under `<path>/<name>`, and the zxid of
 //! its creation is the fencing token. This is the layout of Curator and kazoo, so they and leasehold
-//! exclude each other. `docs/zookeeper.md` describes the behaviour.
+//! exclude each other. `docs/stores/zookeeper.md` describes the behaviour.
 
 mod acquire;
 mod attempts;

@@ -61,7 +61,7 @@ impl<'a> Queue<'a> {
             // With a small `max_queue`, every caller has a key.
             let waiter = lock.clone().max_queue(1000).acquire();
             let sender = self.sender.clone();
-            let task = async move { _ = waiter.await.map(|lease| sender.send(lease)) };
+            let task = async move { _ = waiter.await.map(|lease| sender.send(lease).is_ok()) };
             leasehold::internal::spawn(Box::pin(task)).expect("the runtime starts");
         }
         eventually("the waiters watch", || watches() >= before + count);

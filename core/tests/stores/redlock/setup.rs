@@ -34,7 +34,7 @@ pub(super) fn wrong_password_is_reported(nodes: &Redlock) {
 }
 
 pub(super) fn with_documented_acl(setup: RedisSetup) -> RedisSetup {
-    let page = include_str!("../../../../docs/redlock.md");
+    let page = include_str!("../../../../docs/stores/redlock.md");
     let rules = page.lines().find_map(|line| line.strip_prefix("user locks on >secret "));
     setup.user("locks", "secret", rules.expect("the page has an ACL"))
 }

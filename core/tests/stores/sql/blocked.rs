@@ -192,7 +192,7 @@ fn stalled_checks_do_not_fill_the_pool(server: &SqlServer) {
     let (holder, client) = (connect(&url), connect(&url));
     let mut user = server.connect();
     if server.kind() == SqlKind::MariaDb {
-        // Its check would also lock the gap before its name in the index (docs/sql.md).
+        // Its check would also lock the gap before its name in the index (docs/stores/sql.md).
         user.run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED");
     }
     user.run("BEGIN");
@@ -214,7 +214,7 @@ fn stalled_checks_do_not_fill_the_pool(server: &SqlServer) {
 fn blocked_entries_do_not_fill_the_pool(server: &SqlServer) {
     let client = connect(&format!("{}?table_prefix=entries_", server.url()));
     let call = async |name: &str| drop(client.rate_limiter(name, 1000, TTL).try_acquire(1).await);
-    block_on(join_all(BLOCKED.map(|name| call(name))));
+    block_on(join_all(BLOCKED.map(&call)));
     let mut user = server.connect();
     user.run("BEGIN; SELECT 1 FROM entries_kv FOR UPDATE");
     assert_free_locks_are_granted(&client, call);

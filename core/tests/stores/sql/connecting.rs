@@ -42,7 +42,7 @@ pub(super) fn create_user(server: &SqlServer, user: &str) {
     });
 }
 
-/// Creates the tables with `prefix`, and grants `user` the privileges that docs/sql.md lists.
+/// Creates the tables with `prefix`, and grants `user` the privileges that docs/stores/sql.md lists.
 pub(super) fn migrate(server: &SqlServer, prefix: &str, user: &str) {
     let mut admin = server.connect();
     admin.run(&parse(&format!("{}?table_prefix={prefix}", server.url())).create_tables_sql());

@@ -33,7 +33,7 @@ const START_WALL_US: i64 = 1_767_225_600_000_000;
 const DATABASES: usize = 2000;
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The minimal ACL rules that an application needs (see docs/redis.md). The handshake, `HELLO` with
+/// The minimal ACL rules that an application needs (see docs/stores/redis.md). The handshake, `HELLO` with
 /// `AUTH` and `SETNAME`, needs no permission.
 pub const MINIMAL_ACL: &str = "~* resetchannels &*leasehold:* -@all +select +ping +subscribe +publish +pubsub|numsub +scan +evalsha +eval +time +get +mget +set +del +pttl +pexpire \
 +exists +hget +hmget +hset +hdel +hincrby +zadd +zrem +zcard +zrange +zrangebyscore +zcount +zscore +zremrangebyscore";

@@ -296,7 +296,7 @@ impl Checker {
 
     /// Records that a proxy forwards the first reply to a duplicated request. If only the second
     /// copy was granted, the client finds out only if it waits and so sends another request. See
-    /// docs/redis.md.
+    /// docs/stores/redis.md.
     pub(crate) fn on_first_reply_forwarded(&self, request: &ParsedRequest, is_error: bool) {
         let now = self.scheduler.now();
         self.for_each_op(request, |op, granted_at| {

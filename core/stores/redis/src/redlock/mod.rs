@@ -2,7 +2,7 @@
 //!
 //! This is the algorithm of the Redis documentation ("Distributed Locks with Redis"), with a second
 //! phase that stores a fencing token on a majority. `acquire.rs` has the protocol, and
-//! `docs/redlock.md` its guarantees and assumptions.
+//! `docs/stores/redlock.md` its guarantees and assumptions.
 
 mod acquire;
 mod ballot;

@@ -215,7 +215,7 @@ impl Nodes {
 fn quarantine_error(remaining: Duration) -> Error {
     let message = format!(
         "it started recently and may have lost leases, so it does not vote for another {:.0}s \
-         (see max_ttl and quarantine in docs/redlock.md)",
+         (see max_ttl and quarantine in docs/stores/redlock.md)",
         remaining.as_secs_f64().ceil()
     );
     Error::new(ErrorKind::StoreUnavailable, message)

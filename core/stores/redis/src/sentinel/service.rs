@@ -113,7 +113,7 @@ impl Service {
         self.discovery.request_refresh();
         let message = format!(
             "a majority of the Sentinels cannot reach the primary of {:?}, so a failover is likely \
-             (see confirm_primary in docs/redis-failover.md)",
+             (see confirm_primary in docs/stores/redis-failover.md)",
             self.settings.name
         );
         Err(Error::new(ErrorKind::StoreUnavailable, message))
@@ -263,7 +263,7 @@ impl Service {
         let state = self.state();
         let mut message = format!(
             "the primary of {:?} may have been replaced, because neither a majority of the {} \
-             Sentinels nor all replicas confirm it (see confirm_primary in docs/redis-failover.md)",
+             Sentinels nor all replicas confirm it (see confirm_primary in docs/stores/redis-failover.md)",
             self.settings.name,
             state.witnesses.sentinel_count(),
         );

@@ -39,7 +39,9 @@ impl RedisUrl {
             } else {
                 quote_truncated(&redacted(&name)).to_string()
             };
-            return Err(invalid(&format!("has an unknown parameter {name}; see docs/redis.md")));
+            return Err(invalid(&format!(
+                "has an unknown parameter {name}; see docs/stores/redis.md"
+            )));
         }
         // ioredis puts its prefix before the whole key. `prefix` goes after a dialect's own, and is
         // not part of the `dual` key, so the two clients would lock different keys.

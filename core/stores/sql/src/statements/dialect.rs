@@ -29,7 +29,7 @@ impl Statements {
     }
 
     /// The clause that locks rows. Unlike PostgreSQL's `FOR UPDATE`, it does not wait for a holder's
-    /// check (docs/sql.md). On MySQL, that check locks only the index `holder`.
+    /// check (docs/stores/sql.md). On MySQL, that check locks only the index `holder`.
     pub(super) fn for_update(&self) -> &'static str {
         if self.postgres { "FOR NO KEY UPDATE" } else { "FOR UPDATE" }
     }

@@ -93,7 +93,7 @@ pub(super) fn translate(
                 if mysql && has("dialect") && value != "false" {
                     return Err(format!(
                         "has {name}, but with dialect=shedlock leasehold uses the server's time zone: \
-                         see docs/sql.md"
+                         see docs/stores/sql.md"
                     ));
                 }
                 continue;

@@ -319,9 +319,13 @@ impl ParsedUrl for SqlUrl {
 /// After a password with an unescaped `&`, the name would be a part of that password.
 fn unknown_parameter(name: &str, has_password: bool) -> String {
     if has_password {
-        return "has an unknown parameter (in a password, write & as %26); see docs/sql.md".into();
+        return "has an unknown parameter (in a password, write & as %26); see docs/stores/sql.md"
+            .into();
     }
-    format!("has the unknown parameter {}; see docs/sql.md", quote_truncated(&redacted(name)))
+    format!(
+        "has the unknown parameter {}; see docs/stores/sql.md",
+        quote_truncated(&redacted(name))
+    )
 }
 
 /// Excludes `$user` and `pg_temp`, which differ between roles and sessions.

@@ -1,4 +1,4 @@
-//! The ACL in docs/redis.md is sufficient and minimal. Without any one of its rules some operation
+//! The ACL in docs/stores/redis.md is sufficient and minimal. Without any one of its rules some operation
 //! fails, with an error that points to that page.
 
 use std::sync::Arc;
@@ -38,8 +38,11 @@ fn documented_acl_is_minimal(fixture: &Fixture<'_>) {
     let commands: Vec<&str> = MINIMAL_ACL.split(' ').filter(|rule| rule.starts_with('+')).collect();
     assert!(commands.len() > 20, "{commands:?}");
     run_with_acl(fixture, &env, MINIMAL_ACL).expect("the documented ACL is sufficient");
-    let page = include_str!("../../../../../docs/redis.md");
-    assert!(page.contains(&format!("user locks on >secret {MINIMAL_ACL}\n")), "docs/redis.md");
+    let page = include_str!("../../../../../docs/stores/redis.md");
+    assert!(
+        page.contains(&format!("user locks on >secret {MINIMAL_ACL}\n")),
+        "docs/stores/redis.md"
+    );
     let mut unneeded = Vec::new();
     for command in &commands {
         let rest: Vec<&str> = MINIMAL_ACL.split(' ').filter(|rule| rule != command).collect();
@@ -49,7 +52,7 @@ fn documented_acl_is_minimal(fixture: &Fixture<'_>) {
         };
         assert_eq!(error.kind(), ErrorKind::StoreFailed, "{command}: {error}");
         let message = error.message();
-        assert!(message.contains("docs/redis.md"), "without {command}: {message}");
+        assert!(message.contains("docs/stores/redis.md"), "without {command}: {message}");
         let permanent_key = fixture.server.admin(&["EVAL", FIND_PERMANENT_KEY, "0"]).text();
         assert_eq!(permanent_key, "", "without {command} a key has no expiry");
     }
@@ -58,7 +61,7 @@ fn documented_acl_is_minimal(fixture: &Fixture<'_>) {
     for (rule, replacement) in [("~*", "~other:*"), ("&*leasehold:*", "&other:*")] {
         let error = run_with_acl(fixture, &env, &MINIMAL_ACL.replace(rule, replacement))
             .expect_err(&format!("{rule} should be required"));
-        assert!(error.message().contains("docs/redis.md"), "without {rule}: {error}");
+        assert!(error.message().contains("docs/stores/redis.md"), "without {rule}: {error}");
     }
     report(&format!("{} commands, keys and channels: each is needed", commands.len()));
 }
@@ -118,7 +121,7 @@ fn denied_key_does_not_affect_other_locks(fixture: &Fixture<'_>) {
     let released = block_on(store.release(&leases, None)).expect("release");
     assert_eq!(released, [Released, Failed, Released]);
     let error = block_on(store.release(&leases[1..2], None)).expect_err("the key is denied");
-    assert!(error.message().contains("docs/redis.md"), "{error}");
+    assert!(error.message().contains("docs/stores/redis.md"), "{error}");
     let free = ["allowed 1", "allowed 2"].map(|name| try_request(&env, name));
     let responses =
         block_on(store.acquire(&free, BatchMode::Independent)).expect("request succeeds");

@@ -405,7 +405,7 @@ public class Client internal constructor(internal val handle: Handle) {
      */
     public fun events(): Flow<LockEvent> = EventStream(handle, Protocol.lockEvents()).asFlow()
 
-    /** Returns the metrics in the Prometheus text format. `docs/metrics.md` lists them. */
+    /** Returns the metrics in the Prometheus text format. `docs/operations/metrics.md` lists them. */
     public fun metricsText(): String = handle.callLocal(Protocol.metricsText())
 
     /** Returns the counts and percentiles of all locks together, and of the hottest ones. */

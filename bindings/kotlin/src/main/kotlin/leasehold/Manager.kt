@@ -6,7 +6,7 @@ import kotlinx.coroutines.flow.Flow
 import leasehold.internal.Handle
 
 /**
- * Creates locks by name. One configuration sets each name's store, type and options; `docs/manager.md` lists its keys.
+ * Creates locks by name. One configuration sets each name's store, type and options; `docs/how-to/manager.md` lists its keys.
  * A manager is safe to share between threads, and connects to a store when it is first used.
  *
  *     val manager = Manager.fromFile(Path.of("locks.toml"))

@@ -1,7 +1,7 @@
 //! The state transitions of a lock: acquire, convert, renew, release and force release.
 //!
 //! Each public function runs in one transaction and handles every lock mode. `grant_policy` decides
-//! which waiters are granted. The transitions maintain these invariants (see docs/hazards.md):
+//! which waiters are granted. The transitions maintain these invariants (see docs/concepts/hazards.md):
 //! * An attempt gets at most one lease, by direct grant or by hand-off. It is never granted while
 //!   it has a tombstone, and the end of its lease removes the only record that could grant it.
 //! * A transition that finds an eligible waiter grants it before serving a new request, so no order
