@@ -15,6 +15,9 @@ import { runInNewContext } from "node:vm";
 
 import type { Client, Leader } from "leasehold";
 
+// Otherwise the losses that one test causes would be warnings, for which another test may listen.
+subscribe("leasehold:log", () => {});
+
 /** The limit for any wait, in milliseconds. It only detects hangs, because the machine may be slow. */
 export const TEST_TIMEOUT = 60_000;
 

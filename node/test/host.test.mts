@@ -19,6 +19,7 @@ test("a replaced global setInterval is not used", async () => {
     const { connect } = await import("leasehold");
     const client = connect("memory://");
     const first = await client.acquire("a", { ttl: 200, renew: false });
+    first.onLost(() => {});
     console.log((await client.acquire("a")).isHeld);
   `;
   assert.deepEqual(await runScript(program), { code: 0, out: "true\n", err: "" });

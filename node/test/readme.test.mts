@@ -21,6 +21,8 @@ for (const [index, program] of programs.entries()) {
     const result = await runScript(program, [], {
       LEASEHOLD_URL: `sqlite://${tempDir()}/locks.db`,
     });
-    assert.deepEqual([result.code, result.err], [0, ""]);
+    // An example that shows a loss may log it.
+    const err = result.err.replace(/^.*(LEASEHOLD_LOG|--trace-warnings).*\n/gm, "");
+    assert.deepEqual([result.code, err], [0, ""]);
   });
 }

@@ -67,9 +67,13 @@ async def start_relay(url: str) -> tuple[asyncio.Server, str]:
 
 
 @pytest.mark.parametrize("options", [{}, {"ttl": 30, "wait": "5s"}])
-def test_calls_per_asyncio_cycle(redis: Redis, options: leasehold.LockOptions) -> None:
+def test_calls_per_asyncio_cycle(
+    redis: Redis, options: leasehold.LockOptions, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The cycle suspends twice. Of its calls, 8 are the dispatcher's, which concurrent tasks
     share, and 4 end the counting. That leaves 73, or one more with options."""
+    # A process that has imported Trio makes a few more calls.
+    monkeypatch.delitem(sys.modules, "trio", raising=False)
 
     async def main() -> Counter[str]:
         server, url = await start_relay(redis.direct_url)

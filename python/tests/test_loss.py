@@ -231,6 +231,7 @@ def test_paused_process_sees_loss_immediately(url: str) -> None:
     program = """
         import sys, leasehold
         lease = leasehold.connect(sys.argv[1]).lock("a", ttl=0.5).acquire()
+        lease.on_lost(lambda reason: None)
         print("held", lease.fencing_token)
         sys.stdin.readline()
         print(lease.is_held(), lease.remaining)

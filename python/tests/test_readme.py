@@ -19,4 +19,5 @@ def test_readme_has_examples() -> None:
 @pytest.mark.parametrize("program", BLOCKS, ids=range(len(BLOCKS)))
 def test_example_runs(program: str, tmp_path: Path) -> None:
     code, _, err = run_script(program, env={"LEASEHOLD_URL": f"sqlite://{tmp_path}/locks.db"})
-    assert (code, err) == (0, "")
+    # An example that shows a failure may log it.
+    assert code == 0 and "Traceback" not in err and "Warning" not in err, err

@@ -256,8 +256,6 @@ fn a_loss_is_logged_as_a_warning() {
     let is_from_this_test = |event: &Value| event["message"].as_str().unwrap().contains("logged");
     let event = std::iter::repeat_with(|| next_event(&logs)).find(is_from_this_test).unwrap();
     assert_eq!(event["level"], "warn");
-    assert!(
-        event["message"].as_str().unwrap().starts_with("lease lost name=\"logged\""),
-        "{event}"
-    );
+    let message = event["message"].as_str().unwrap();
+    assert!(message.starts_with("lease lost") && message.contains(r#" name="logged""#), "{event}");
 }

@@ -137,7 +137,8 @@ fn waiting_costs_one_heartbeat_per_second_and_a_grant_two_requests() {
     it.runtime.advance(millis(500));
     assert_eq!(it.requests(), MAX_QUEUED);
     it.runtime.advance(seconds(10));
-    assert!(matches!(it.requests(), 9..=10));
+    // One request looks up the holder, for the warning about a long wait.
+    assert!(matches!(it.requests() - 1, 9..=10));
     assert_eq!(it.waiter_count("hot"), WAITERS as u64);
 
     it.runtime.run(holder.release());
@@ -217,7 +218,7 @@ fn a_slow_store_gets_fewer_heartbeats_and_keeps_the_order() {
         it.runtime.advance(millis(100));
         assert_eq!(it.waiter_count("hot"), 4);
     }
-    assert!(it.requests() <= 11);
+    assert!(it.requests() <= 11 + 1, "heartbeats, and the look-up for a warning");
     it.runtime.run(holder.release());
     while fast.lock().unwrap().is_empty() {
         it.runtime.advance(millis(100));

@@ -1,5 +1,6 @@
 //! Follows one acquire call, and then its lease.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -19,6 +20,11 @@ use crate::{Error, LostReason, Name};
 /// The `tracing` target of the event for each acquire and release. These are emitted in the caller's task,
 /// and so in its span.
 pub const CALLS_TARGET: &str = "leasehold::calls";
+
+/// Emits an event in the calling task. A subscriber that panics must not interrupt a release.
+fn log_here(emit: impl FnOnce()) {
+    let _ = catch_unwind(AssertUnwindSafe(emit));
+}
 
 /// What a call and its lease have in common.
 #[derive(Clone)]
@@ -146,7 +152,9 @@ impl Call {
             Outcome::Failed(_) => (None, "failed"),
         };
         let token = issued_token(fencing_token);
-        tracing::debug!(target: CALLS_TARGET, %name, fencing_token = token, ?duration, outcome = label, "acquire finished");
+        log_here(
+            || tracing::debug!(target: CALLS_TARGET, %name, fencing_token = token, ?duration, outcome = label, "acquire finished"),
+        );
         let message = || error.map(|error| error.message().to_owned());
         if let Some(kind) = kind {
             let event = || lease_event(kind, name, fencing_token);
@@ -183,7 +191,9 @@ impl Hold {
         let Subject { monitor, name, .. } = &self.subject;
         if is_first {
             let fencing_token = issued_token(self.fencing_token);
-            tracing::debug!(target: CALLS_TARGET, %name, fencing_token, ?duration, "lock released");
+            log_here(
+                || tracing::debug!(target: CALLS_TARGET, %name, fencing_token, ?duration, "lock released"),
+            );
             let event = || lease_event(EventKind::Released, name, self.fencing_token);
             monitor.publish(|| Event { duration: Some(duration), ..event() });
         }

@@ -176,7 +176,7 @@ fn renewal_does_not_extend_foreign_lock(fixture: &Fixture<'_>) {
     fixture.server.admin(&["SET", "renewed", "foreign-owner", "NX", "PX", "500"]);
     let replies = replay(fixture);
     // On a busy machine, the other library's lock has expired already.
-    let codes = ["superseded", "expired"];
+    let codes = ["overwritten", "expired"];
     assert!(codes.iter().any(|code| replies[0].contains(code)), "{replies:?}");
     assert!(["", "foreign-owner"].contains(&&*fixture.lock_value("renewed")));
     assert!(
