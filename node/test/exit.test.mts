@@ -247,7 +247,8 @@ test("a pending acquire keeps the process alive", async () => {
   const program = `
     import { connect } from "leasehold";
     const client = connect("memory://");
-    const first = (await client.acquire("a", { ttl: 200, renew: false })).onLost(() => {});
+    const first = await client.acquire("a", { ttl: 200, renew: false });
+    first.onLost(() => {});
     console.log((await client.acquire("a")).isHeld);
   `;
   assert.deepEqual(await runScript(program), { code: 0, out: "true\n", err: "" });

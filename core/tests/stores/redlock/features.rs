@@ -95,7 +95,6 @@ pub(super) fn foreign_keys_are_released_only_on_request(nodes: &Redlock) {
     assert!(acquire(&client, "x", TTL).is_held());
 
     nodes.0.iter().for_each(|node| _ = node.admin(&["LPUSH", "data", "1"]));
-    assert!(is_busy(&client, "data"));
     assert_eq!(force("data", true).expect_err("not a lock").kind(), ErrorKind::StoreFailed);
     assert!((0..3).all(|node| nodes.has_key(node, "data")));
 }

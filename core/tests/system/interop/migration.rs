@@ -61,7 +61,10 @@ impl<'s> KeyPair<'s> {
     /// Locks the old key as a client of the old library would.
     fn set_foreign_holder(&self) {
         let reply = match self.dialect {
-            Dialect::Redisson => self.server.admin(&["HSET", &self.old, "a-client:1", "1"]),
+            Dialect::Redisson => {
+                self.server.admin(&["HSET", &self.old, "a-client:1", "1"]);
+                self.server.admin(&["EXPIRE", &self.old, "3600"])
+            }
             _ => self.server.admin(&["SET", &self.old, "a client", "NX"]),
         };
         assert!(reply != Reply::Nil && !reply.is_error(), "{reply:?}");
