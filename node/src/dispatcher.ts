@@ -22,11 +22,15 @@ let immediateCompletions = 0;
 const state = perThread("dispatcher", () => {
   const queue = new native.CompletionQueue(dispatchCompletions);
   const awaited = new Map<number, { operation: Operation; resolve(): void }>();
-  registerExitHook(() => awaited.forEach(({ operation }) => operation.cancel()));
+  const exitHooks = [() => awaited.forEach(({ operation }) => operation.cancel())];
+  registerExitHook(() => exitHooks.forEach((hook) => hook()));
   const listeners = new Map<number, () => void>();
-  return { queue, awaited, listeners, keepAlive: createKeepAlive(), lastId: 0 };
+  return { queue, awaited, exitHooks, listeners, keepAlive: createKeepAlive(), lastId: 0 };
 });
 const { queue, awaited, listeners, keepAlive } = state;
+
+/** The functions that run when the process begins to exit. */
+export const { exitHooks } = state;
 
 /** Handles all ids that are in the queue now. */
 export function dispatchCompletions(): void {

@@ -73,27 +73,44 @@ function hasEvent(ready: Operation, lock?: string): boolean {
 
 /**
  * Calls `listener` with each event until the stream ends, without keeping the process alive. A
- * failure ends it with a process warning, in which `what` names the events.
+ * failure ends it with a process warning, in which `what` names the events. At exit, `flush`
+ * delivers the events that are waiting.
  */
 export function forwardEvents(
   what: string,
   subscription: Subscription,
   listener: Converter<void>,
-): void {
-  const ready = subscription.ready();
-  // Not a promise, because Cloudflare Workers drop its continuation when the request ends.
-  onDone(ready, () => {
-    try {
-      if (hasEvent(ready)) {
-        const event = subscription.tryNext();
-        if (event !== null) {
-          callIsolated(() => decode(event, listener));
-        }
-        forwardEvents(what, subscription, listener);
-      }
-    } catch (error) {
-      const { message } = error as Error;
-      emitWarning("LEASEHOLD_LISTENER_FAILED", `stopped listening for ${what}: ${message}`);
+): { flush(): void } {
+  let ready: Operation;
+  const deliver = (): boolean => {
+    const event = subscription.tryNext();
+    if (event !== null) {
+      callIsolated(() => decode(event, listener));
     }
-  });
+    return event !== null;
+  };
+  const listen = (): void => {
+    const awaited = (ready = subscription.ready());
+    // Not a promise, because Cloudflare Workers drop its continuation when the request ends.
+    onDone(awaited, () => {
+      try {
+        if (hasEvent(awaited)) {
+          deliver();
+          listen();
+        }
+      } catch (error) {
+        const { message } = error as Error;
+        emitWarning("LEASEHOLD_LISTENER_FAILED", `stopped listening for ${what}: ${message}`);
+      }
+    });
+  };
+  listen();
+  const flush = (): void => {
+    do {
+      // While it is pending, another call of `ready` would queue behind it.
+      ready.cancel();
+      ready = subscription.ready();
+    } while (deliver());
+  };
+  return { flush };
 }

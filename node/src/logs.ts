@@ -1,7 +1,8 @@
 /** Forwards the core's log events to the platform's logging. */
 
+import { exitHooks } from "./dispatcher.js";
 import { forwardEvents } from "./event-stream.js";
-import { ROOT, subscribe } from "./messages.js";
+import { ROOT, callSync, subscribe } from "./messages.js";
 import { perThread, publishLog } from "./platform.js";
 import * as protocol from "./protocol.js";
 
@@ -9,9 +10,13 @@ import * as protocol from "./protocol.js";
 export function forwardLogs(): void {
   perThread("logs", () => {
     const subscription = subscribe(ROOT, protocol.logs());
-    forwardEvents("log events", subscription, (event, bytes) =>
+    const { flush } = forwardEvents("log events", subscription, (event, bytes) =>
       publishLog(protocol.toLogEvent(event, bytes)),
     );
+    exitHooks.push(() => {
+      callSync(ROOT, protocol.flushLogs());
+      flush();
+    });
     return subscription;
   });
 }

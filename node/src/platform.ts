@@ -202,17 +202,19 @@ export function publishLog(event: LogEvent): void {
   debug("%s: %s", event.level, event.message);
   const isProblem = event.level === "warn" || event.level === "error";
   if (isProblem && !logChannel.hasSubscribers && !debug.enabled) {
-    process.emitWarning(event.message, { type: "LeaseWarning", code: "LEASEHOLD_LOG" });
+    // `emitWarning` waits for the next tick, which an exiting process does not have.
+    const details = { name: "LeaseWarning", code: "LEASEHOLD_LOG" };
+    process.emit("warning", Object.assign(new Error(event.message), details));
   }
 }
 
 /**
- * Calls `cancelPending` and stops renewals when the process begins to exit.
+ * Calls `hook` and stops renewals when the process begins to exit.
  *
  * native/exit.rs releases the leases later, once no worker or file operation can run under them.
  * Node may wait indefinitely for its thread pool before that, and the leases must then expire.
  */
-export function registerExitHook(cancelPending: () => void): void {
+export function registerExitHook(hook: () => void): void {
   if (isMainThread) {
     // Jest replaces `process` with a copy whose listeners are never called.
     const host = binary.realm().process ?? process;
@@ -220,7 +222,7 @@ export function registerExitHook(cancelPending: () => void): void {
     const limit = host.getMaxListeners();
     host.setMaxListeners(limit === 0 ? 0 : limit + 1);
     host.on("exit", () => {
-      cancelPending();
+      hook();
       binary.stopRenewing();
     });
   }

@@ -534,6 +534,11 @@ export function logs(): Topic<records.LogEvent> {
   return { kind: "Topic", name: "Logs", json: "{}", convert: (v, _bytes) => toLogEvent(v, _bytes) };
 }
 
+/** Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms. */
+export function flushLogs(): Request<void> {
+  return { kind: "Request", name: "FlushLogs", json: "{}", convert: (v, _bytes) => void v };
+}
+
 /** Creates a manager. */
 export function openManager(fields: { format: ConfigFormat; config: string; client: ClientSpec }): Spec {
   return { kind: "Spec", name: "OpenManager", json: JSON.stringify(fields) };

@@ -367,7 +367,7 @@ export type LogLevel =
   | "debug"
   /** A choice that the library made, or a fault that it has handled or reported to the caller. */
   | "info"
-  /** A problem of which no caller is told, such as a lost lease without a listener or a long wait. */
+  /** A problem of which no caller is told, such as a long wait, and any lost lease. */
   | "warn"
   /** A failure of a listener or of the audit log. */
   | "error";

@@ -248,8 +248,11 @@ test("a pending acquire keeps the process alive", async () => {
     import { connect } from "leasehold";
     const client = connect("memory://");
     const first = await client.acquire("a", { ttl: 200, renew: false });
-    first.onLost(() => {});
     console.log((await client.acquire("a")).isHeld);
   `;
-  assert.deepEqual(await runScript(program), { code: 0, out: "true\n", err: "" });
+  assert.deepEqual(await runScript(program, [], { NODE_NO_WARNINGS: "1" }), {
+    code: 0,
+    out: "true\n",
+    err: "",
+  });
 });

@@ -19,10 +19,13 @@ test("a replaced global setInterval is not used", async () => {
     const { connect } = await import("leasehold");
     const client = connect("memory://");
     const first = await client.acquire("a", { ttl: 200, renew: false });
-    first.onLost(() => {});
     console.log((await client.acquire("a")).isHeld);
   `;
-  assert.deepEqual(await runScript(program), { code: 0, out: "true\n", err: "" });
+  assert.deepEqual(await runScript(program, [], { NODE_NO_WARNINGS: "1" }), {
+    code: 0,
+    out: "true\n",
+    err: "",
+  });
 });
 
 test("process.exit releases the locks of a second copy of the package", async () => {

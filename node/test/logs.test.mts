@@ -41,17 +41,13 @@ test("NODE_DEBUG prints the events, and logging keeps no process alive", async (
   assert.deepEqual(await runScript(program), { code: 0, out: "", err: "" });
 });
 
-test("a loss is printed by default, unless a listener receives it", async () => {
+test("a loss is printed by default, even if the event loop never runs again", async () => {
   const program = `
     import { connect } from "leasehold";
-    const timer = setInterval(() => {}, 1000);
-    process.on("warning", () => clearInterval(timer));
-    const client = connect("memory://");
-    const heard = await client.acquire("heard", { maxHold: "500ms" });
-    await new Promise((resolve) => heard.onLost(resolve));
-    await client.acquire("unheard", { maxHold: "20ms" });
+    const lease = await connect("memory://").acquire("a", { ttl: 200, renew: false });
+    while (lease.isHeld);
+    process.exit(0);
   `;
   const { err } = await runScript(program);
-  assert.match(err, /LeaseWarning: lease lost.* name="unheard"/);
-  assert.doesNotMatch(err, /name="heard"/);
+  assert.equal(err.match(/LeaseWarning: lease lost name="a"/g)?.length, 1, err);
 });

@@ -68,7 +68,6 @@ def test_loss_wakes_waiters_and_is_logged(library: str) -> None:
         records, handler = [], logging.Handler()
         handler.emit = records.append
         logging.getLogger("leasehold").addHandler(handler)
-        logging.getLogger("leasehold").setLevel(logging.INFO)
         lease = client.lock("a", max_hold=0.2).acquire()
         print([join(it) for it in [spawn(lease.lost.wait, 30) for _ in range(2)]])
         while not records:

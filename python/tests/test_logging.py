@@ -23,18 +23,15 @@ def test_loss_is_logged_as_warning(caplog: pytest.LogCaptureFixture) -> None:
     assert not lease.is_held()
 
 
-def test_a_warning_is_printed_without_configuration() -> None:
+def test_a_loss_just_before_the_exit_is_printed_without_configuration() -> None:
     program = """
-import leasehold, leasehold.testing
-store = leasehold.testing.TestStore()
-heard, unheard = (store.client().lock(name).acquire() for name in ["heard", "unheard"])
-heard.on_lost(lambda reason: None)
-store.lose("heard")
-store.lose("unheard")
+import leasehold
+lease = leasehold.connect("memory://").lock("a", ttl=0.2, renew=False).acquire()
+while lease.is_held():
+    pass
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
-    assert done.stderr.startswith("lease lost") and done.stderr.count("\n") == 1, done.stderr
-    assert '"unheard"' in done.stderr
+    assert done.stderr.startswith('lease lost name="a"') and done.stderr.count("\n") == 1
 
 
 def test_forwarding_resumes_after_a_fork(url: str) -> None:

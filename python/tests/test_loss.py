@@ -231,7 +231,6 @@ def test_paused_process_sees_loss_immediately(url: str) -> None:
     program = """
         import sys, leasehold
         lease = leasehold.connect(sys.argv[1]).lock("a", ttl=0.5).acquire()
-        lease.on_lost(lambda reason: None)
         print("held", lease.fencing_token)
         sys.stdin.readline()
         print(lease.is_held(), lease.remaining)
@@ -252,7 +251,7 @@ def test_paused_process_sees_loss_immediately(url: str) -> None:
                 assert lease.is_held(), "the late release must not affect the next holder"
         finally:
             child.process.send_signal(signal.SIGCONT)
-    assert (code, err) == (0, "")
+    assert code == 0 and err.startswith('lease lost name="a"'), err
 
 
 def test_loss_inside_async_generator_raises_lock_lost(

@@ -102,7 +102,7 @@ impl Drop for Shared {
             let held = Arc::new(held);
             for lease in held.acquired().selection().leases() {
                 let held = Arc::clone(&held);
-                lease.after_loss(move |_| drop(held));
+                lease.on_lost(move |_| drop(held));
             }
         }
     }

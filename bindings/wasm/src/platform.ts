@@ -104,4 +104,4 @@ export function publishLog(event: LogEvent): void {
 }
 
 /** These runtimes have no reliable exit event. Leases that remain at exit expire. */
-export function registerExitHook(_cancelPending: () => void): void {}
+export function registerExitHook(_hook: () => void): void {}

@@ -158,7 +158,8 @@ for (const name of ["ioredis", "node-redis"] as const) {
 
     test("the process lives while it waits, and exits with an open client", async () => {
       const program = `
-        import { connect, ioredisTransport, nodeRedisTransport } from "leasehold-wasm";
+        import { connect, ioredisTransport, nodeRedisTransport, onLog } from "leasehold-wasm";
+        onLog(() => {}); // the first lease expires
         const [name, url, lock] = process.argv.slice(1);
         const client = connect(name === "ioredis"
           ? ioredisTransport(new (await import("ioredis")).Redis(url, { lazyConnect: true }))

@@ -1,4 +1,4 @@
-//! What is logged without any caller asking: long waits, and losses that nothing receives.
+//! What is logged without any caller asking: long waits, and losses.
 
 use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex};
@@ -112,22 +112,45 @@ async fn a_wait_without_a_limit_warns_once_about_an_outage() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loss_is_a_warning_unless_the_holder_receives_it() {
+async fn a_loss_is_one_warning_even_with_a_listener() {
     let (store, client, log, _guard) = set_up();
     let heard = client.lock("heard").await.unwrap();
     heard.on_lost(drop);
     store.lose("heard").unwrap();
+    // This task finds the expiry before the watchdog does.
     let scoped = client.lock("scoped").max_hold(seconds(1));
     scoped.with_lock(async |_| std::future::pending::<()>().await).await.unwrap_err();
-    store.advance(seconds(1)).unwrap();
-    assert_eq!((log.at(Level::WARN), log.at(Level::INFO).len()), (vec![], 2));
-
-    let abandoned = client.lock("abandoned").await.unwrap();
-    run_for(1, abandoned.lost()).await;
-    let _leadership = client.election("election").campaign().await.unwrap();
-    store.lose("abandoned").unwrap();
-    store.lose("election").unwrap();
+    store.advance(seconds(60)).unwrap();
     assert_eq!(log.at(Level::WARN).len(), 2, "{:?}", log.at(Level::WARN));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_warning_over_the_limit_is_only_delayed() {
+    let (store, client, log, _guard) = set_up();
+    let _lease = hold(&store, "x").await;
+    run_for(11, client.lock("x").acquire()).await;
+    run_for(300, client.lock("x").acquire()).await;
+    assert_eq!(log.at(Level::WARN).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn latches_and_barriers_warn_too() {
+    let (_store, client, log, _guard) = set_up();
+    run_for(20, client.count_down_latch("latch", 1).wait(None)).await;
+    run_for(20, client.double_barrier("barrier", 2).enter(None)).await;
+    assert_eq!(log.at(Level::WARN).len(), 2, "{:?}", log.at(Level::WARN));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queued_candidate_warns_about_an_outage() {
+    let (store, client, log, _guard) = set_up();
+    let _leadership = store.client().unwrap().election("e").campaign().await.unwrap();
+    let mut campaign = Box::pin(client.election("e").campaign().acquire());
+    run_for(1, &mut campaign).await;
+    store.set_outage(true);
+    run_for(120, campaign).await;
+    let warnings = log.at(Level::WARN);
+    assert_eq!(warnings.iter().filter(|line| line.contains("waiting for it")).count(), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,10 +7,10 @@ import logging
 import os
 import threading
 
-from leasehold import _greenlets, _protocol
+from leasehold import _greenlets, _lifecycle, _protocol
 from leasehold._event_pump import EventPump
 from leasehold._native import Subscription
-from leasehold._operation import ROOT, result, subscribe
+from leasehold._operation import ROOT, call_local, result, subscribe
 from leasehold.errors import Forked
 from leasehold.records import LogEvent, LogLevel
 
@@ -33,7 +33,13 @@ def _emit(event: LogEvent) -> None:
     logger.log(_LEVELS[event.level], event.message)
 
 
+def _flush() -> None:
+    call_local(ROOT, _protocol.flush_logs())
+    _pump.flush()
+
+
 _pump = EventPump(ROOT, _TOPIC, _emit)
+_lifecycle.exit_hooks.append(_flush)
 
 
 def start() -> None:

@@ -551,6 +551,11 @@ def logs() -> Topic[records.LogEvent]:
     return Topic("Logs", {}, lambda v, b: _log_event(v, b))
 
 
+def flush_logs() -> Request[None]:
+    """Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms."""
+    return Request("FlushLogs", {}, lambda v, b: v)
+
+
 def open_manager(*, format: ConfigFormat, config: str, client: ClientSpec) -> Spec:
     """Creates a manager."""
     return Spec("OpenManager", {"format": format, "config": config, "client": client})

@@ -423,7 +423,7 @@ class LogLevel(StrEnum):
     DEBUG = "debug"
     #: A choice that the library made, or a fault that it has handled or reported to the caller.
     INFO = "info"
-    #: A problem of which no caller is told, such as a lost lease without a listener or a long wait.
+    #: A problem of which no caller is told, such as a long wait, and any lost lease.
     WARN = "warn"
     #: A failure of a listener or of the audit log.
     ERROR = "error"

@@ -13,11 +13,12 @@ use tracing::{Event, Level, Metadata, span};
 
 use crate::Handle;
 use crate::lock;
-use crate::message::{EventSource, Topic, Visitor, input, record};
+use crate::message::{EventSource, Request, Topic, Visitor, input, record};
 use crate::subscription::EventBuffer;
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.topic::<Logs>();
+    visitor.request::<FlushLogs>();
 }
 
 /// Further events are dropped while a subscription is this far behind.
@@ -34,7 +35,7 @@ enum LogLevel {
     Debug,
     /// A choice that the library made, or a fault that it has handled or reported to the caller.
     Info,
-    /// A problem of which no caller is told, such as a lost lease without a listener or a long wait.
+    /// A problem of which no caller is told, such as a long wait, and any lost lease.
     Warn,
     /// A failure of a listener or of the audit log.
     Error,
@@ -65,6 +66,20 @@ impl Topic for Logs {
         subscribers.retain(|subscriber| subscriber.strong_count() > 0);
         subscribers.push(Arc::downgrade(&buffer));
         Ok(buffer)
+    }
+}
+
+/// Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms.
+#[apply(input)]
+struct FlushLogs {}
+
+impl Request for FlushLogs {
+    type Response = ();
+
+    async fn run(self, _: Handle) -> Result<()> {
+        #[cfg(feature = "native")]
+        leasehold::internal::flush_log();
+        Ok(())
     }
 }
 

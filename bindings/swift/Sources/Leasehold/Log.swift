@@ -7,7 +7,7 @@ internal import LeaseholdNative
 /// LeaseholdLog.setHandler { event in print("[\(event.level)] \(event.message)") }
 /// ```
 ///
-/// What no caller is told is a warning, such as a loss without a listener, or a wait without a limit that
+/// What no caller is told is a warning, such as a lost lease, or a wait without a limit that
 /// has lasted 10 s. Without a handler, warnings and errors go to stderr.
 public enum LeaseholdLog {
     private struct State {

@@ -527,6 +527,11 @@ enum Messages {
         Topic(name: "Logs", json: object([:]))
     }
 
+    /// Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms.
+    static func flushLogs() -> Request<Empty> {
+        Request(name: "FlushLogs", json: object([:]))
+    }
+
     /// Creates a manager.
     static func openManager(format: ConfigFormat, config: String, client: ClientSpec) -> Spec {
         Spec(name: "OpenManager", json: object(["format": format.json, "config": config.json, "client": client.json]))

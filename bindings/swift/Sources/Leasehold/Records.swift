@@ -365,7 +365,7 @@ public enum LogLevel: String, Sendable, CaseIterable {
     case debug = "debug"
     /// A choice that the library made, or a fault that it has handled or reported to the caller.
     case info = "info"
-    /// A problem of which no caller is told, such as a lost lease without a listener or a long wait.
+    /// A problem of which no caller is told, such as a long wait, and any lost lease.
     case warn = "warn"
     /// A failure of a listener or of the audit log.
     case error = "error"

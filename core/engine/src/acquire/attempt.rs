@@ -15,7 +15,6 @@ use super::Precondition;
 use super::backlog::{Backlogs, Place};
 use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
-use super::long_wait::WarningLimit;
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
 use crate::lease::{ClientContext, EnterResult, Scope};
 use crate::observability::{Call, DeadlockStats, Trace};
@@ -52,7 +51,6 @@ pub(crate) struct Acquirer {
     pub(super) deadlocks: DeadlockCounters,
     /// Permits to look up the holder for a timeout error or a span.
     pub(super) lookups: Semaphore,
-    pub(super) warnings: WarningLimit,
     /// Grants degraded leases. Created for the first one.
     pub(super) local: OnceLock<Arc<Self>>,
 }
@@ -66,7 +64,6 @@ impl Acquirer {
             cohorts: Arc::default(),
             deadlocks,
             lookups: Semaphore::new(MAX_CONCURRENT_LOOKUPS),
-            warnings: WarningLimit::default(),
             local: OnceLock::new(),
         }
     }

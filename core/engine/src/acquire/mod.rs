@@ -5,7 +5,6 @@ mod attempt;
 mod backlog;
 mod cohort;
 mod deadlock;
-mod long_wait;
 mod multi;
 mod observed;
 mod outage;

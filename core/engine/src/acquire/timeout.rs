@@ -1,8 +1,9 @@
-//! Describes a timeout: how long the caller waited, who holds the lock, and how many others wait.
+//! Describes a timeout or a long wait: how long the caller waited, who holds the lock, and how many others wait.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use super::Attempt;
+use super::{Attempt, LockSpec};
 use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::store::{InspectQuery, LockInfo};
@@ -11,6 +12,8 @@ use crate::{ClientInfo, Error, ErrorKind, Name};
 
 /// How long a timed-out call may spend removing its queue entry and looking up the holder.
 const CLEANUP_TIMEOUT: Duration = Duration::from_millis(50);
+/// After this time, the warning about a long wait is written without the holder.
+const WARNING_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Limits the load that many simultaneous timeouts put on the store.
 pub(super) const MAX_CONCURRENT_LOOKUPS: usize = 4;
 
@@ -34,6 +37,22 @@ impl Attempt {
         Error::new(ErrorKind::Timeout, message)
     }
 
+    /// Warns if a call without a limit stays queued for long.
+    pub(super) async fn watch_wait(&self, spec: &LockSpec) -> Infallible {
+        let is_watched = spec.options.wait == WaitTimeout::Unbounded && !spec.is_standby;
+        let Some(call) = spec.call.as_ref().filter(|_| is_watched) else {
+            return std::future::pending().await;
+        };
+        call.queued().await;
+        Box::pin(self.warn_of_long_wait(&spec.name, self.describe_wait(&spec.name))).await
+    }
+
+    async fn describe_wait(&self, name: &Name) -> String {
+        let lock = self.look_up(name, self.runtime.env.now() + WARNING_LOOKUP_TIMEOUT).await;
+        let holder = lock.as_ref().map(|lock| describe_holder(lock, 1)).unwrap_or_default();
+        format!("lock {name}{holder}")
+    }
+
     /// Inspects a lock for diagnostics. Returns `None` if that fails or is not done at `deadline`.
     pub(super) async fn look_up(&self, name: &Name, deadline: BootTime) -> Option<LockInfo> {
         let lookup = async {
@@ -46,7 +65,7 @@ impl Attempt {
 
 /// Returns a clause about the holder and the waiters, which starts with a comma, or an empty string.
 /// `own_waiters` is 1 if the caller is still in the queue.
-pub(super) fn describe_holder(lock: &LockInfo, own_waiters: u64) -> String {
+fn describe_holder(lock: &LockInfo, own_waiters: u64) -> String {
     let Some(client) = lock.holder.as_ref().map(|holder| &holder.client_info) else {
         return String::new();
     };

@@ -5,6 +5,7 @@
 
 mod closing;
 mod context;
+mod long_wait;
 mod reentrancy;
 mod release;
 mod scope;
@@ -66,8 +67,7 @@ pub(crate) trait Successors: Send + Sync {
 /// A lease is valid until a local deadline, which each renewal extends. [`is_held`](Self::is_held)
 /// compares the deadline with the clock on every call, so it is correct even right after the
 /// process was paused. Pass the [`fencing_token`](Self::fencing_token) with every write to the
-/// protected resource. A loss is logged as a warning, unless a task or a listener [waits](Self::lost)
-/// for it.
+/// protected resource. A loss is also logged as a warning.
 ///
 /// ```
 /// # fn write_row(_: u32, _: u64) {}
@@ -346,7 +346,7 @@ impl Lease {
         if self.inner.forked() {
             return LostReason::Forked;
         }
-        let reason = self.inner.state.holder_awaits_loss().await;
+        let reason = self.inner.state.lost().await;
         if self.is_released() {
             std::future::pending::<()>().await;
         }
@@ -362,17 +362,7 @@ impl Lease {
         if self.inner.forked() {
             listener(LostReason::Forked);
         } else {
-            self.inner.state.notify_holder(Arc::clone(&self.inner.released), listener);
-        }
-    }
-
-    /// Like [`on_lost`](Self::on_lost), for clean-up that does not tell the holder's code of the loss.
-    #[doc(hidden)]
-    pub fn after_loss(&self, clean_up: impl FnOnce(LostReason) + Send + 'static) {
-        if self.inner.forked() {
-            clean_up(LostReason::Forked);
-        } else {
-            self.inner.state.on_lost(Some(Arc::clone(&self.inner.released)), clean_up);
+            self.inner.state.on_lost(Some(Arc::clone(&self.inner.released)), listener);
         }
     }
 

@@ -266,19 +266,29 @@ impl CountDownLatch {
         let (name, kv_client) = self.prepare()?;
         let deadline = deadline_after(&kv_client.runtime.env, limit)?;
         let kv_client = kv_client.until(deadline);
-        let member = self.member(&kv_client)?;
+        let opened = self.wait_until_open(&name, &kv_client, deadline);
+        kv_client.watching("latch", &name, deadline, opened).await
+    }
+
+    async fn wait_until_open(
+        &self,
+        name: &Name,
+        kv_client: &KvClient,
+        deadline: BootTime,
+    ) -> Result<()> {
+        let member = self.member(kv_client)?;
         let mut expected = member.seen_closed();
-        let mut entry = kv_client.get(&name).await?;
+        let mut entry = kv_client.get(name).await?;
         loop {
-            let found = self.read(&name, entry.as_ref())?;
-            member.observe(&name, &mut expected, found.as_ref(), kv_client.runtime.env.now())?;
+            let found = self.read(name, entry.as_ref())?;
+            member.observe(name, &mut expected, found.as_ref(), kv_client.runtime.env.now())?;
             if found.is_some_and(|found| found.left == 0) {
                 return Ok(());
             }
             let version = entry.as_ref().map_or(0, |entry| entry.version);
-            let Some(changed) = kv_client.changed(&name, version, deadline).await? else {
+            let Some(changed) = kv_client.changed(name, version, deadline).await? else {
                 return Err(
-                    kv_client.wait_expired(&name, format!("timed out waiting for latch {name}"))
+                    kv_client.wait_expired(name, format!("timed out waiting for latch {name}"))
                 );
             };
             entry = changed;

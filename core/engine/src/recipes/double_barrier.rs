@@ -163,7 +163,7 @@ impl DoubleBarrier {
         // members do not have to wait for the permit to expire.
         let kv_client = guard.kv_client.clone();
         let member_id = guard.lease.stored_token();
-        guard.lease.after_loss({
+        guard.lease.on_lost({
             let name = name.clone();
             move |reason| {
                 leave_in_background(
@@ -174,7 +174,8 @@ impl DoubleBarrier {
                 );
             }
         });
-        match guard.lease.while_held(guard.arrive(parties, deadline)).await {
+        let arrival = guard.lease.while_held(guard.arrive(parties, deadline));
+        match guard.kv_client.watching("the parties of barrier", &name, deadline, arrival).await {
             Ok(Ok(generation)) => {
                 guard.generation = Some(generation);
                 Ok(guard)

@@ -191,6 +191,23 @@ impl Availability {
         }
     }
 
+    /// Warns, once per outage, that a call for `name` waits for the store.
+    pub(crate) fn warn_once(&self, name: &Name, error: &Error) {
+        if !std::mem::replace(&mut self.state().has_warned, true) {
+            let name = name.clone();
+            let error = error.clone();
+            self.env.log(move || {
+                tracing::warn!(%name, %error, "the store is unavailable; waiting for it to start or fail over");
+            });
+        }
+    }
+
+    /// Returns whether the store has responded to no request for `duration`.
+    pub(crate) fn has_been_silent_for(&self, duration: Duration) -> bool {
+        let now = self.env.now();
+        self.state().unanswered.as_ref().is_some_and(|it| now.since(it.first_sent) >= duration)
+    }
+
     fn record_unanswered(&self, error: Option<String>) {
         let now = self.env.now();
         let mut state = self.state();
@@ -281,9 +298,8 @@ impl Retry {
         // If the store was never reached, the URL may be wrong, and this call will not say so for a while.
         let seems_to_hang =
             !availability.was_reached() || (deadline == BootTime::NEVER && elapsed >= LONG_WAIT);
-        if waits && seems_to_hang && !std::mem::replace(&mut availability.state().has_warned, true)
-        {
-            tracing::warn!(%name, %error, "the store is unavailable; waiting for it to start or fail over");
+        if waits && seems_to_hang {
+            availability.warn_once(name, &error);
         }
         tracing::debug!(%name, %error, "the store is unavailable; retrying");
         let latest =

@@ -24,7 +24,9 @@ pub(super) fn register_hook() {
 #[allow(clippy::disallowed_methods, reason = "an exit hook has no executor to wait with")]
 extern "C" fn finish_releases() {
     // A forked child does not see its parent's runtime.
-    let Some(runtime) = SHARED.get().filter(|runtime| !runtime.has_given_up()) else { return };
+    let Some(runtime) = SHARED.get().filter(|runtime| !runtime.skips_wait_at_exit()) else {
+        return;
+    };
     let deadline = runtime.env.now() + EXIT_TIMEOUT;
     while runtime.reaper.may_be_busy() && runtime.env.now() < deadline {
         std::thread::sleep(POLL_INTERVAL);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Runtime;
 use crate::Result;
-use crate::runtime::{block_on, default_env};
+use crate::runtime::{block_on, default_env, timeout_at};
 use crate::sys::ForkSafeOnce;
 
 pub(super) static SHARED: ForkSafeOnce<Runtime> = ForkSafeOnce::new();
@@ -39,5 +39,19 @@ pub fn shutdown(timeout: Duration) -> bool {
 pub fn stop_renewing() {
     if let Some(runtime) = SHARED.get() {
         runtime.watchdog.leases(|_| true).iter().for_each(|lease| lease.stop_renewing());
+        // The caller has an exit hook of its own, which waits for the releases.
+        runtime.skip_wait_at_exit(true);
     }
+}
+
+/// Logs the losses that have happened so far, and waits briefly until the log has them. A process that
+/// exits right after a pause would otherwise never report that it has worked without its lock.
+pub fn flush_log() {
+    const FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
+    let Some(runtime) = SHARED.get() else { return };
+    runtime.watchdog.expire_overdue();
+    let env = &runtime.env;
+    let (sender, flushed) = tokio::sync::oneshot::channel();
+    env.log(move || _ = sender.send(()));
+    block_on(timeout_at(env, env.now() + FLUSH_TIMEOUT, flushed));
 }

@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use smallvec::SmallVec;
 
@@ -14,17 +14,6 @@ pub(super) struct Listener {
     /// The `released` flag of the handle that registered it, or `None` if it is not tied to a
     /// handle.
     released: Option<Arc<AtomicBool>>,
-    /// Whether it tells the holder's code. Otherwise it is the library's own bookkeeping.
-    tells_holder: bool,
-}
-
-/// Counts a task that waits for the loss, until it is dropped.
-struct AwaitingGuard<'a>(&'a AtomicU32);
-
-impl Drop for AwaitingGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
-    }
 }
 
 impl Listener {
@@ -41,40 +30,7 @@ impl LeaseState {
         released: Option<Arc<AtomicBool>>,
         callback: impl FnOnce(LostReason) + Send + 'static,
     ) {
-        self.add_listener(Listener { callback: Box::new(callback), released, tells_holder: false });
-    }
-
-    /// Like [`on_lost`](Self::on_lost), for a callback that tells the holder's code.
-    pub(crate) fn notify_holder(
-        &self,
-        released: Arc<AtomicBool>,
-        callback: impl FnOnce(LostReason) + Send + 'static,
-    ) {
-        let released = Some(released);
-        self.add_listener(Listener { callback: Box::new(callback), released, tells_holder: true });
-    }
-
-    /// Waits for the loss on behalf of the holder's code.
-    pub(crate) async fn holder_awaits_loss(&self) -> LostReason {
-        self.awaiting_loss.fetch_add(1, Ordering::AcqRel);
-        let _guard = AwaitingGuard(&self.awaiting_loss);
-        let reason = self.lost().await;
-        // This task may find the expiry, and stop waiting, before the watchdog does.
-        self.details().holder_was_told = true;
-        reason
-    }
-
-    /// Returns whether the holder's code is told of a loss without asking for it.
-    pub(super) fn has_receiver(&self) -> bool {
-        if self.awaiting_loss.load(Ordering::Acquire) > 0 {
-            return true;
-        }
-        let details = self.details();
-        let is_receiver = |listener: &Listener| listener.tells_holder && !listener.is_released();
-        details.holder_was_told || details.listeners.iter().any(is_receiver)
-    }
-
-    fn add_listener(&self, listener: Listener) {
+        let listener = Listener { callback: Box::new(callback), released };
         if listener.is_released() {
             return;
         }

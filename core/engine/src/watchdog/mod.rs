@@ -22,7 +22,7 @@ pub(crate) use breaker::CircuitBreaker;
 #[cfg(feature = "native")]
 pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]
-pub use global::{release_all, shutdown, stop_renewing};
+pub use global::{flush_log, release_all, shutdown, stop_renewing};
 pub(crate) use holder::{Callback, OnClose};
 pub(crate) use min_hold::release_or_keep;
 pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};

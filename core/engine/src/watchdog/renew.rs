@@ -84,30 +84,31 @@ impl Watchdog {
     pub(crate) fn lose(&self, lease: &LeaseState, reason: LostReason) -> bool {
         // The holder's own check of the deadline may have marked the loss, but it logs nothing.
         let was_watched = lock(&self.schedule).remove(&lease.id()).is_some();
-        let is_received = lease.has_receiver();
         let lost = lease.mark_lost(reason);
         lease.report_loss();
         if was_watched && let Some(reason) = lease.recorded_loss() {
-            self.log_loss(lease, reason, is_received);
+            self.log_loss(lease, reason);
         }
         lost
     }
 
-    /// A loss is a warning if the holder may go on without knowing of it.
-    fn log_loss(&self, lease: &LeaseState, reason: LostReason, is_received: bool) {
+    /// Even a loss with a listener is a warning. That may be a signal that nothing awaits any more, or a
+    /// scope whose error another one masks.
+    fn log_loss(&self, lease: &LeaseState, reason: LostReason) {
         if reason == LostReason::Shutdown {
             return;
         }
         let name = lease.lease_ref().name.clone();
         let fencing_token = lease.fencing_token();
         let advice = reason.advice();
-        self.env.log(move || {
-            if is_received {
-                tracing::info!(%name, fencing_token, %reason, "lease lost{advice}");
-            } else {
-                tracing::warn!(%name, fencing_token, %reason, "lease lost, and nothing listens for that{advice}");
-            }
-        });
+        self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost{advice}"));
+    }
+
+    /// Reports the leases whose deadline has passed, without waiting for the watchdog's thread.
+    #[cfg(feature = "native")]
+    pub(super) fn expire_overdue(self: &Arc<Self>) {
+        let now = self.env.now();
+        self.leases(|lease| lease.deadline() <= now).iter().for_each(|lease| self.expire(lease));
     }
 
     /// Reports a lease that the store no longer has. A session store still needs its release, because

@@ -22,7 +22,7 @@ pub struct Runtime {
     pub(crate) reaper: Reaper,
     clients: Mutex<Vec<Weak<AttemptTracker>>>,
     is_shut_down: AtomicBool,
-    has_given_up: AtomicBool,
+    skips_wait_at_exit: AtomicBool,
 }
 
 impl Runtime {
@@ -37,7 +37,7 @@ impl Runtime {
             reaper,
             clients: Mutex::default(),
             is_shut_down: AtomicBool::new(false),
-            has_given_up: AtomicBool::new(false),
+            skips_wait_at_exit: AtomicBool::new(false),
         }
     }
 
@@ -90,14 +90,18 @@ impl Runtime {
             self.watchdog.release_in_background(&lease);
         }
         let is_idle = self.reaper.idle(None, deadline).await;
-        self.has_given_up.store(!is_idle, Ordering::Release);
+        self.skip_wait_at_exit(!is_idle);
         is_idle
     }
 
-    /// Returns whether the last call to release everything has timed out. An exit then waits no longer.
+    /// Sets whether an exit skips the wait for releases, because other code waits or has given up.
+    pub(super) fn skip_wait_at_exit(&self, skips: bool) {
+        self.skips_wait_at_exit.store(skips, Ordering::Release);
+    }
+
     #[cfg(feature = "native")]
-    pub(super) fn has_given_up(&self) -> bool {
-        self.has_given_up.load(Ordering::Acquire)
+    pub(super) fn skips_wait_at_exit(&self) -> bool {
+        self.skips_wait_at_exit.load(Ordering::Acquire)
     }
 }
 

@@ -4,7 +4,6 @@
 //! which is never held during a call to other code. A forked child must not take it.
 
 use std::ops::Deref;
-use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -25,8 +24,6 @@ pub(crate) struct LeaseState {
     owner: Option<Owner>,
     min_hold: Duration,
     validity: Validity,
-    /// The number of the holder's tasks that wait for the loss. A forked child may drop such a task.
-    pub(super) awaiting_loss: AtomicU32,
     details: Mutex<Details>,
 }
 
@@ -57,8 +54,6 @@ pub(super) struct Details {
     monitor: Option<Arc<Monitor>>,
     pub(super) holder: Holder,
     pub(super) listeners: Vec<Listener>,
-    /// Whether one of the holder's tasks has received the loss.
-    pub(super) holder_was_told: bool,
 }
 
 impl Deref for LeaseState {
@@ -95,7 +90,6 @@ impl LeaseState {
             monitor: None,
             holder: Holder::new(options.max_hold),
             listeners: Vec::new(),
-            holder_was_told: false,
         };
         Self {
             id,
@@ -104,7 +98,6 @@ impl LeaseState {
             owner: options.owner,
             min_hold: options.min_hold,
             validity: Validity::new(env, grant.valid_until, hold_deadline),
-            awaiting_loss: AtomicU32::new(0),
             details: Mutex::new(details),
         }
     }

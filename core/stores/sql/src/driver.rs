@@ -51,6 +51,7 @@ pub(super) enum Failure {
     /// The database rolled the transaction back because of another one. A retry is safe.
     Conflict,
     /// A pooler has moved the connection away from its prepared statements. A retry sends text.
+    #[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "MySQL prepares nothing"))]
     Unprepared,
     /// A row or a table stayed locked for too long. The statement had no effect.
     Blocked,

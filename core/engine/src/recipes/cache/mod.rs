@@ -228,7 +228,9 @@ impl Cache {
                 }
                 Role::Follower(follower) => {
                     let message = || format!("timed out waiting for the load of {}", slot.name);
-                    let result = timeout_at(env, deadline, follower.result()).await;
+                    let result = timeout_at(env, deadline, follower.result());
+                    let result =
+                        slot.kv.watching("the load of", &slot.name, deadline, result).await;
                     if let Some(loaded) =
                         result.ok_or_else(|| slot.kv.wait_expired(&slot.name, message()))?
                     {

@@ -220,7 +220,7 @@ impl Campaign {
         // have to wait for the lease to expire.
         let callback_client = kv_client.clone();
         let fencing_token = lease.stored_token();
-        lease.after_loss(move |reason| {
+        lease.on_lost(move |reason| {
             drop(spawn_mark_resigned(
                 callback_client,
                 name,

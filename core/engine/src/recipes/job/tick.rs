@@ -60,7 +60,7 @@ impl Tick {
         let reporter = Reporter { kv_client, name, key, scheduled_at, is_counted: Arc::default() };
         let on_loss = reporter.clone();
         // A run that is stuck cannot report its own timeout.
-        lease.after_loss(move |reason| {
+        lease.on_lost(move |reason| {
             if reason == LostReason::MaxHold {
                 let env = on_loss.kv_client.runtime.env.clone();
                 env.spawn(Box::pin(async move { on_loss.write(JobStatus::TimedOut, None).await }));

@@ -140,7 +140,7 @@ impl Registration {
             metadata: Mutex::new(Some(Metadata::new())),
         });
         let on_lost = Arc::clone(&publisher);
-        lease.after_loss(move |reason| drop(on_lost.spawn_remove(reason == LostReason::Shutdown)));
+        lease.on_lost(move |reason| drop(on_lost.spawn_remove(reason == LostReason::Shutdown)));
         Self { lease, publisher }
     }
 

@@ -8,7 +8,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::pace::Pace;
 use super::{BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse, QueueBackend};
-use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
+use crate::options::{HEARTBEAT_INTERVAL, LONG_WAIT, REQUEST_TIMEOUT};
 use crate::runtime::{Schedule, timeout_at};
 use crate::store::{
     AcquireRequest, Availability, Grant, MAX_OUTAGE, StoreListener, Wait, lease_deadline,
@@ -241,6 +241,9 @@ impl WaiterRegistry {
             .unwrap_or_else(|error| vec![Err(error); heartbeats.len()]);
         let mut errors = results.iter().filter_map(|result| result.as_ref().err());
         if let Some(error) = errors.next().cloned() {
+            if self.availability.has_been_silent_for(LONG_WAIT) {
+                self.availability.warn_once(&heartbeats[0].name, &error);
+            }
             let locks = 1 + errors.count();
             self.env.log(move || tracing::info!(%error, locks, "heartbeat failed"));
         }

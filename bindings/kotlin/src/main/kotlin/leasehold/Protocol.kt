@@ -500,6 +500,10 @@ internal object Protocol {
     fun logs(): Topic<LogEvent> =
         Topic("Logs", writeJson(jsonObjectOf())) { v -> toLogEvent(v) }
 
+    /** Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms. */
+    fun flushLogs(): Request<Unit> =
+        Request("FlushLogs", writeJson(jsonObjectOf())) {}
+
     /** Creates a manager. */
     fun openManager(format: ConfigFormat, config: String, client: ClientSpec): Spec =
         Spec("OpenManager", writeJson(jsonObjectOf("format" to format.toJson(), "config" to config, "client" to client.toJson())))

@@ -385,7 +385,7 @@ internal enum class LogLevel {
     DEBUG,
     /** A choice that the library made, or a fault that it has handled or reported to the caller. */
     INFO,
-    /** A problem of which no caller is told, such as a lost lease without a listener or a long wait. */
+    /** A problem of which no caller is told, such as a long wait, and any lost lease. */
     WARN,
     /** A failure of a listener or of the audit log. */
     ERROR,
