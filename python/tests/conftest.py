@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -268,14 +269,17 @@ class Child:
         self.process.stdin.flush()
 
     def finish(self) -> tuple[int, str, str]:
-        """Waits for exit and returns the exit code, remaining stdout, and stderr."""
+        """Waits for exit and returns the exit code, remaining stdout, and stderr.
+
+        That omits the warnings about lost leases, which many tests cause on purpose.
+        """
         try:
             out, err = self.process.communicate(timeout=TIMEOUT)
         except subprocess.TimeoutExpired:
             self.process.kill()
             out, err = self.process.communicate()
             raise AssertionError(f"the child hung\nstdout: {out}\nstderr: {err}") from None
-        return self.process.returncode, out, err
+        return self.process.returncode, out, re.sub(r"(?m)^lease lost name=.*\n", "", err)
 
 
 def run_script(

@@ -144,7 +144,8 @@ async fn latches_and_barriers_warn_too() {
 #[tokio::test(start_paused = true)]
 async fn a_queued_candidate_warns_about_an_outage() {
     let (store, client, log, _guard) = set_up();
-    let _leadership = store.client().unwrap().election("e").campaign().await.unwrap();
+    // A leader's client would warn too.
+    let _lease = store.client().unwrap().lock("e").ttl(seconds(3600)).renew(false).await.unwrap();
     let mut campaign = Box::pin(client.election("e").campaign().acquire());
     run_for(1, &mut campaign).await;
     store.set_outage(true);
