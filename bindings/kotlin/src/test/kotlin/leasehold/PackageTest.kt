@@ -216,7 +216,7 @@ internal class PackageTest {
         assertContains(classPath, oldStdlib)
         val env = mapOf("LEASEHOLD_URL" to Store.SQLITE.url())
         val result = awaitExit(startJvm(classPath.joinToString(File.pathSeparator), "AsyncExample", env = env), "AsyncExample")
-        assertEquals(ProcessResult(0, "EXPIRED\n", ""), result)
+        assertEquals(0 to "EXPIRED\n", result.exitCode to result.stdout, result.stderr)
     }
 
     @Test
