@@ -534,7 +534,7 @@ export function logs(): Topic<records.LogEvent> {
   return { kind: "Topic", name: "Logs", json: "{}", convert: (v, _bytes) => toLogEvent(v, _bytes) };
 }
 
-/** Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms. */
+/** Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most a second. */
 export function flushLogs(): Request<void> {
   return { kind: "Request", name: "FlushLogs", json: "{}", convert: (v, _bytes) => void v };
 }

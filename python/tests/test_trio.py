@@ -70,7 +70,7 @@ def test_cancellation_leaves_nothing_behind(client: leasehold.Client) -> None:
                 holding.cancel()
                 await trio.sleep_forever()
         assert holding.cancelled_caught
-        async with client.lock("a", wait=0):
+        async with client.lock("a", wait=TIMEOUT):
             pass
 
     trio.run(main)

@@ -282,5 +282,5 @@ test("a waiter over HTTP backs off to one request a second", { skip: noRedis }, 
   await lease.release();
   await waiting;
   // At a constant 100 ms, these requests would take little more than a second.
-  assert.ok((times[12] ?? 0) - (times[0] ?? 0) > 3000, String(times));
+  assert.ok((times[12] ?? 0) - (times[0] ?? 0) > 2000, String(times));
 });

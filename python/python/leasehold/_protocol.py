@@ -552,7 +552,7 @@ def logs() -> Topic[records.LogEvent]:
 
 
 def flush_logs() -> Request[None]:
-    """Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms."""
+    """Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most a second."""
     return Request("FlushLogs", {}, lambda v, b: v)
 
 

@@ -69,7 +69,7 @@ impl Topic for Logs {
     }
 }
 
-/// Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms.
+/// Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most a second.
 #[apply(input)]
 struct FlushLogs {}
 

@@ -527,7 +527,7 @@ enum Messages {
         Topic(name: "Logs", json: object([:]))
     }
 
-    /// Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms.
+    /// Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most a second.
     static func flushLogs() -> Request<Empty> {
         Request(name: "FlushLogs", json: object([:]))
     }

@@ -47,11 +47,15 @@ pub fn stop_renewing() {
 /// Logs the losses that have happened so far, and waits briefly until the log has them. A process that
 /// exits right after a pause would otherwise never report that it has worked without its lock.
 pub fn flush_log() {
-    const FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
+    const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
     let Some(runtime) = SHARED.get() else { return };
-    runtime.watchdog.expire_overdue();
     let env = &runtime.env;
     let (sender, flushed) = tokio::sync::oneshot::channel();
-    env.log(move || _ = sender.send(()));
+    let on_watchdog = Arc::clone(&runtime);
+    // On the watchdog's thread, this cannot overtake a loss that the watchdog is reporting.
+    env.spawn_watchdog(Box::pin(async move {
+        on_watchdog.watchdog.expire_overdue();
+        on_watchdog.env.log(move || _ = sender.send(()));
+    }));
     block_on(timeout_at(env, env.now() + FLUSH_TIMEOUT, flushed));
 }

@@ -104,7 +104,7 @@ impl Watchdog {
         self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost{advice}"));
     }
 
-    /// Reports the leases whose deadline has passed, without waiting for the watchdog's thread.
+    /// Reports the leases whose deadline has passed, without waiting for their timers.
     #[cfg(feature = "native")]
     pub(super) fn expire_overdue(self: &Arc<Self>) {
         let now = self.env.now();

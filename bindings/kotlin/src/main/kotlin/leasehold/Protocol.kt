@@ -500,7 +500,7 @@ internal object Protocol {
     fun logs(): Topic<LogEvent> =
         Topic("Logs", writeJson(jsonObjectOf())) { v -> toLogEvent(v) }
 
-    /** Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most 100 ms. */
+    /** Passes all losses so far to the subscriptions, for a process that exits. It blocks for at most a second. */
     fun flushLogs(): Request<Unit> =
         Request("FlushLogs", writeJson(jsonObjectOf())) {}
 
