@@ -6,6 +6,7 @@ use std::alloc::System;
 use std::process::Command;
 
 use leasehold::{Client, block_on};
+use leasehold_testkit::backend::queued_together;
 use leasehold_testkit::cases;
 use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, bin_dir};
 use leasehold_testkit::suite::{Case, Outcome, Test, completion};
@@ -19,7 +20,8 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 const CHILD_ENV: &str = "LEASEHOLD_TEST_COST";
 const CYCLES: usize = 1000;
 
-const CASES: &[Case<fn()>] = cases![a_cycle_in_memory, a_cycle_on_redis];
+const CASES: &[Case<fn()>] =
+    cases![a_cycle_in_memory, a_cycle_on_redis, concurrent_cycles_on_redis];
 
 /// Runs one case and returns true if this process is a test's child.
 pub(crate) fn run_as_child() -> bool {
@@ -80,5 +82,27 @@ fn a_cycle_on_redis() {
     // The holder's record contains the host's name.
     let bytes =
         per_cycle("total_net_input_bytes") - rustix::system::uname().nodename().count_bytes();
-    assert!(bytes <= 950 && allocations <= 50, "{bytes} bytes and {allocations} allocations");
+    assert!(bytes <= 880 && allocations <= 52, "{bytes} bytes and {allocations} allocations");
+}
+
+/// 64 tasks, each on a lock of its own.
+fn concurrent_cycles_on_redis() {
+    let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis)).expect("a server");
+    let client = leasehold::connect(&server.url()).expect("a client");
+    let counts = || {
+        server.reset_stats();
+        let locks: Vec<_> = (0..64).map(|index| client.lock(format!("order:{index}"))).collect();
+        let leases = queued_together(locks.into_iter().map(|lock| lock.acquire()));
+        queued_together(leases.iter().map(|lease| lease.as_ref().expect("granted").release()));
+        let mut stats = server.commandstats();
+        stats.retain(|command, _| !command.starts_with("config"));
+        stats
+            .into_iter()
+            .map(|(command, (calls, _))| format!("{calls} {command}"))
+            .collect::<Vec<_>>()
+    };
+    // The first round connects, loads the script and probes the server.
+    counts();
+    counts();
+    assert_eq!(counts(), ["1 del", "2 evalsha", "1 exists", "1 mget", "192 set", "1 time"]);
 }

@@ -164,7 +164,7 @@ pub(super) async fn acquire(
                 Some(_) => return Err(Error::closed()),
             },
         };
-        let state = attempt.acquire_with_policy(spec, deadline, guard.token_count).await?;
+        let state = attempt.request_with_outage_policy(spec, deadline, guard.token_count).await?;
         return Ok(state.map(|state| guard.granted(state, attempt)));
     }
 }

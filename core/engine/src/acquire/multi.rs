@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use super::attempt::{Attempt, LockSpec, expired_grant_error};
+use super::attempt::{Attempt, LockSpec};
 use super::cohort::unsupported;
+use super::request::expired_grant_error;
 use crate::lease::release_together;
 use crate::options::{REQUEST_TIMEOUT, WaitTimeout};
 use crate::runtime::timeout_at;

@@ -16,7 +16,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Attempt {
     /// See [`acquire`](Self::acquire).
-    pub(crate) async fn acquire_one(&self, spec: &mut LockSpec) -> Result<Option<Lease>> {
+    pub(crate) async fn acquire_and_report(&self, spec: &mut LockSpec) -> Result<Option<Lease>> {
         let call = self.begin_call(spec);
         finish(&call, self.acquire(spec).await)
     }

@@ -19,14 +19,14 @@ use crate::watchdog::LeaseState;
 use crate::{Error, ErrorKind, Lease, Name, OnUnavailable, Result};
 
 impl Attempt {
-    /// Like [`acquire_from_store`](Self::acquire_from_store), subject to the lock's outage policy.
-    pub(super) async fn acquire_with_policy(
+    /// Like [`request_lease`](Self::request_lease), subject to the lock's outage policy.
+    pub(super) async fn request_with_outage_policy(
         &self,
         spec: &LockSpec,
         deadline: BootTime,
         token_count: u32,
     ) -> Result<Option<Arc<LeaseState>>> {
-        let acquire = || self.acquire_from_store(spec, deadline, token_count);
+        let acquire = || self.request_lease(spec, deadline, token_count);
         match spec.options.on_unavailable {
             OnUnavailable::Wait => acquire().await,
             OnUnavailable::Local => Box::pin(self.acquire_or_degrade(spec, deadline)).await,
@@ -59,7 +59,7 @@ impl Attempt {
         // A mistyped URL must not disable the lock for the life of the process.
         let may_degrade = || self.store.availability().was_reached();
         loop {
-            let acquire = Box::pin(self.acquire_from_store(spec, deadline, 1));
+            let acquire = Box::pin(self.request_lease(spec, deadline, 1));
             let outage = match self.breaker.until_open(&self.shutdown, acquire).await {
                 Err(outage) if may_degrade() => outage,
                 Err(outage) => return Err(outage.error(&spec.name)),
@@ -110,7 +110,7 @@ impl Attempt {
         local.await_cleanup(name, deadline).await;
         // The precondition concerns the store that is unavailable.
         let spec = LockSpec { precondition: None, ..spec.clone() };
-        local.acquire_from_store(&spec, deadline, 1).await
+        local.request_lease(&spec, deadline, 1).await
     }
 
     /// Returns an attempt on the client's private store.

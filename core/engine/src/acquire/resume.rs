@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Attempt;
-use super::attempt::expired_grant_error;
+use super::request::expired_grant_error;
 use crate::lease::decode_ticket;
 use crate::observability::Call;
 use crate::store::{LeaseRef, MAX_OUTAGE, TransferRequest};

@@ -220,7 +220,7 @@ impl Lock {
     /// error.
     pub async fn acquire(self) -> Result<Lease> {
         let (attempt, mut spec, usage) = self.begin()?;
-        match attempt.acquire_one(&mut spec).await? {
+        match attempt.acquire_and_report(&mut spec).await? {
             Some(lease) => Ok(lease.counted(usage)),
             None => Err(Box::pin(attempt.timeout_error(&spec.name, spec.options.wait)).await),
         }
@@ -231,7 +231,8 @@ impl Lock {
         let options = self.options_mut();
         (options.wait, options.on_unavailable) = (WaitTimeout::Unbounded, OnUnavailable::Wait);
         let (attempt, mut spec, _) = self.begin()?;
-        let lease = attempt.local().acquire_one(&mut spec).await?.ok_or_else(Error::closed)?;
+        let lease =
+            attempt.local().acquire_and_report(&mut spec).await?.ok_or_else(Error::closed)?;
         Ok(lease.into_degraded())
     }
 
@@ -252,7 +253,11 @@ impl Lock {
     pub async fn try_acquire(mut self) -> Result<Result<Lease, Busy>> {
         self.options_mut().wait = WaitTimeout::NoWait;
         let (attempt, mut spec, usage) = self.begin()?;
-        Ok(attempt.acquire_one(&mut spec).await?.map(|lease| lease.counted(usage)).ok_or(Busy))
+        Ok(attempt
+            .acquire_and_report(&mut spec)
+            .await?
+            .map(|lease| lease.counted(usage))
+            .ok_or(Busy))
     }
 
     /// Acquires the lock, runs `body`, and releases the lock.

@@ -17,7 +17,8 @@ use crate::{Error, ErrorKind, Result};
 /// these intervals. `is_held()` does not depend on them.
 const MAX_WATCHDOG_SLEEP: Duration = Duration::from_secs(1);
 const MAX_IO_SLEEP: Duration = Duration::from_secs(60);
-const DEFAULT_IO_THREADS: usize = 2;
+/// A second thread mostly wakes the first one up. `LEASEHOLD_THREADS` sets another number.
+const DEFAULT_IO_THREADS: usize = 1;
 /// Further log lines are dropped while this many wait to be written.
 const LOG_QUEUE_LEN: usize = 1000;
 

@@ -10,6 +10,7 @@ mod lanes;
 mod schedule;
 mod shutdown;
 mod time;
+mod write_batch;
 
 #[cfg(feature = "native")]
 pub use block_on::block_on;
@@ -25,3 +26,4 @@ pub use lanes::Lanes;
 pub(crate) use schedule::Schedule;
 pub(crate) use shutdown::ShutdownSignal;
 pub use time::{Backoff, run_unless, timeout_at};
+pub use write_batch::WriteBatch;

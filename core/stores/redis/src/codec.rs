@@ -97,18 +97,18 @@ fn mode(value: &Value) -> Option<LockMode> {
     LockMode::decode(text(value)?)
 }
 
-/// Parses one element of the reply of `acquire.lua`. `poll_interval` gets whether the waiter is first
+/// Parses a response of `acquire.lua`. `poll_interval` gets whether the waiter is first
 /// and whether the holder is foreign, and may shorten the time until the next heartbeat.
 pub(super) fn acquire_response(
     request: &AcquireRequest,
     reply: &Value,
     poll_interval: impl Fn(bool, bool) -> Duration,
 ) -> Option<AcquireResponse> {
+    if let Some(fencing_token) = int(reply).filter(|token| *token > 0) {
+        let granted_ttl = request.ttl + request.lock_delay;
+        return Some(AcquireResponse::Granted { fencing_token, granted_ttl });
+    }
     Some(match status(reply)? {
-        ("granted", [token]) => {
-            let granted_ttl = request.ttl + request.lock_delay;
-            AcquireResponse::Granted { fencing_token: int(token)?, granted_ttl }
-        }
         ("queued", [is_head, expires_in, foreign]) => {
             let interval = request.wait?.heartbeat_interval;
             let (is_head, retry_after) =

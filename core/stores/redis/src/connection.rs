@@ -2,21 +2,25 @@
 //!
 //! The crate neither spawns tasks nor sets timers for such a connection, so the simulator can run it.
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use leasehold_engine::raw::BootTime;
 use leasehold_engine::raw::runtime::{run_unless, timeout_at};
 use leasehold_engine::raw::sys::fork::ForkLocal;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{Error, ErrorKind, Result};
 use redis::aio::MultiplexedConnection;
-use redis::{Pipeline, RedisError, Value};
+use redis::{Cmd, RedisError, Value, cmd};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::ConnectionRole;
 use super::endpoint::Endpoint;
 use super::liveness::Activity;
+use super::outbox::{Outbox, pipeline_of, send_pipeline};
+use super::sharding::ShardingProbe;
 
 /// A connection counts as dead if a request is given up after this much silence.
 const REQUEST_SILENCE: Duration = Duration::from_millis(1500);
@@ -30,6 +34,8 @@ const PING_TIMEOUT: Duration = Duration::from_millis(500);
 /// An open connection. Dropping it closes it.
 pub(super) struct Connection {
     redis: MultiplexedConnection,
+    /// Present if the connection may merge calls.
+    outbox: Option<Outbox>,
     endpoint: Arc<Endpoint>,
     role: ConnectionRole,
     activity: Arc<Mutex<Activity>>,
@@ -45,7 +51,8 @@ pub(super) fn describe(error: &RedisError) -> String {
 }
 
 impl Connection {
-    /// Runs `driver`, the connection's I/O, until `closed` is cancelled.
+    /// Runs `driver`, the connection's I/O, until `closed` is cancelled. With a `probe`, calls are merged
+    /// if that allows it.
     pub(super) fn start(
         endpoint: &Arc<Endpoint>,
         role: ConnectionRole,
@@ -53,15 +60,24 @@ impl Connection {
         driver: impl Future<Output = ()> + Send + 'static,
         activity: Arc<Mutex<Activity>>,
         closed: CancellationToken,
+        probe: Option<ShardingProbe>,
     ) -> Self {
         let close_on_exit = closed.clone().drop_guard();
         let driver = run_unless(closed.clone().cancelled_owned(), driver);
+        let outbox = probe.map(|probe| Outbox::new(Arc::clone(endpoint), redis.clone(), probe));
+        let (outbox, writer) = outbox.unzip();
         endpoint.spawn(role, async move {
             let _close_on_exit = close_on_exit;
-            let _ = driver.await;
+            let Some(writer) = writer else { return driver.await.unwrap_or(()) };
+            let mut writer = pin!(writer);
+            if run_unless(writer.as_mut(), driver).await.is_ok() {
+                // Delivers the replies that came just before the end.
+                writer.now_or_never();
+            }
         });
         Self {
             redis,
+            outbox,
             endpoint: Arc::clone(endpoint),
             role,
             activity,
@@ -81,10 +97,13 @@ impl Connection {
     }
 
     /// Sends a pipeline. If the caller gives up on a silent server, the connection is closed.
-    pub(super) async fn send(&self, pipeline: &Pipeline) -> Result<Vec<Value>> {
+    pub(super) async fn send(&self, commands: Vec<Cmd>) -> Result<Vec<Value>> {
         let mut pending =
             Pending { connection: ForkLocal::new(self), sent: self.endpoint.env.now() };
-        let replies = self.redis.clone().send_packed_commands(pipeline, 0, pipeline.len()).await;
+        let replies = match &self.outbox {
+            Some(outbox) => outbox.send(commands).await,
+            None => send_pipeline(&self.redis, &pipeline_of(commands)).await,
+        };
         pending.sent = BootTime::NEVER;
         replies.map_err(|error| {
             self.closed.cancel();
@@ -120,9 +139,8 @@ impl Connection {
 
     async fn ping(&self, timeout: Duration) -> bool {
         let env = &self.endpoint.env;
-        let mut ping = Pipeline::new();
-        ping.cmd("PING");
-        matches!(timeout_at(env, env.now() + timeout, self.send(&ping)).await, Some(Ok(_)))
+        let ping = self.send(vec![cmd("PING")]);
+        matches!(timeout_at(env, env.now() + timeout, ping).await, Some(Ok(_)))
     }
 
     pub(super) fn activity(&self) -> Activity {

@@ -87,7 +87,7 @@ async fn call(store: &dyn QueueBackend, operation: &str, sent: &str) -> Result<(
     match operation {
         "acquire" => match store.acquire(&[request], BatchMode::Independent).await?[..] {
             [AcquireResponse::Granted { fencing_token, .. }] => {
-                assert!(sent.contains("granted") && sent.contains(&format!("({fencing_token})")));
+                assert!(sent.contains(&format!("int({fencing_token})")));
             }
             [AcquireResponse::Queued { retry_after, .. }] => assert!(retry_after <= HEARTBEAT),
             ref responses => assert_eq!(responses.len(), 1),

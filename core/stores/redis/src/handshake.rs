@@ -14,6 +14,7 @@ use super::connection::{Connection, describe};
 use super::endpoint::Endpoint;
 use super::error::{Failure, server_error};
 use super::liveness::{Activity, Monitored};
+use super::sharding::ShardingProbe;
 use super::{ConnectionRole, Protocol, RedisConfig, ServerMode, Subscriber};
 
 /// Requests are queued in the order of their first poll, so the queue must not fill up.
@@ -99,8 +100,19 @@ impl Handshake<'_> {
         let sent = env.now();
         let opened = MultiplexedConnection::new_with_config(&info, stream, options).await;
         let (mut redis, driver) = opened.map_err(|error| self.rejection(&error))?;
-        let mut connection =
-            Connection::start(self.endpoint, self.role, redis.clone(), driver, activity, closed);
+        // Only a queue store's request connection has a subscription, and none behind most proxies.
+        let may_merge = self.endpoint.config.mode == ServerMode::Standalone;
+        let probe =
+            subscription.filter(|_| may_merge).map(|(channel, _)| ShardingProbe::new(channel));
+        let mut connection = Connection::start(
+            self.endpoint,
+            self.role,
+            redis.clone(),
+            driver,
+            activity,
+            closed,
+            probe,
+        );
 
         let pipeline = self.commands(protocol, subscription);
         let replies = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await;

@@ -17,7 +17,7 @@ use super::{Dialect, RedisConfig, ServerMode};
 
 pub(super) const SLOTS: usize = 16_384;
 /// Every internal key has this after the client's prefix.
-const INTERNAL: &str = "leasehold:{";
+pub(super) const INTERNAL: &str = "leasehold:{";
 
 /// The keys of one lock. `lua/holders.lua` describes their contents.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -27,7 +27,11 @@ mod keys;
 mod kv;
 #[cfg(feature = "native")]
 mod liveness;
+#[cfg(feature = "native")]
+mod merge;
 mod notify;
+#[cfg(feature = "native")]
+mod outbox;
 mod rate_limit;
 #[cfg(feature = "native")]
 mod redlock;
@@ -35,6 +39,8 @@ mod replication;
 mod scripts;
 #[cfg(feature = "native")]
 mod sentinel;
+#[cfg(feature = "native")]
+mod sharding;
 #[cfg(feature = "native")]
 mod standalone;
 mod store;

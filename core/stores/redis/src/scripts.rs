@@ -1,7 +1,7 @@
 //! Assembles the Lua scripts, and calls them by their SHA-1.
 
 use std::fmt::Display;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use leasehold_engine::Result;
 use redis::{Arg, Cmd, RedisWrite, ToRedisArgs, Value};
@@ -16,19 +16,25 @@ const SERVER_CLOCK: &str = "redis.call('TIME')";
 /// One script.
 pub(crate) struct Script {
     name: &'static str,
-    source: String,
-    /// Computed on first use, because an edge worker creates a client for each request.
-    sha: OnceLock<String>,
+    source: Arc<Source>,
     /// Whether a call may be repeated after a lost connection without the caller's knowledge.
     resend: bool,
 }
 
-/// The scripts for one configuration.
+struct Source {
+    text: String,
+    /// Computed on first use, because an edge worker creates a client for each request.
+    sha: OnceLock<String>,
+}
+
+/// The scripts for one configuration. The first three are the operations of `batch.lua`.
 pub(super) struct Scripts {
     pub(super) acquire: Script,
+    pub(super) convert: Script,
+    pub(super) release: Script,
+    pub(super) acquire_all: Script,
     pub(super) heartbeat: Script,
     pub(super) renew: Script,
-    pub(super) release: Script,
     pub(super) transfer: Script,
     pub(super) force_release: Script,
     pub(super) resize: Script,
@@ -56,9 +62,19 @@ impl Scripts {
         let kv = include_str!("lua/kv.lua");
         // The early returns know only the plain layout.
         let early = |source| if layout == "string" && dual.is_empty() { source } else { "" };
-        let acquire = [early(include_str!("lua/acquire_free.lua")), &capacity].concat();
-        let release_last = early(include_str!("lua/release_last.lua"));
-        let release = [release_last, &common, &queue, include_str!("lua/release.lua")];
+        let acquire = [&capacity, include_str!("lua/acquire.lua")].concat();
+        let batch = [
+            include_str!("lua/common.lua"),
+            include_str!("lua/batch.lua"),
+            early(include_str!("lua/release_last.lua")),
+            &clock,
+            early(include_str!("lua/acquire_free.lua")),
+            &acquire,
+            include_str!("lua/release.lua"),
+            include_str!("lua/batch_general.lua"),
+        ];
+        let batch = Script::new("acquire", &batch, false);
+        let operation = |name, resend| Script { name, source: Arc::clone(&batch.source), resend };
         macro_rules! script {
             ($name:literal, $library:expr, resend: $resend:literal) => {
                 Script::new(
@@ -69,10 +85,12 @@ impl Scripts {
             };
         }
         Self {
-            acquire: script!("acquire", &acquire, resend: false),
+            acquire: operation("acquire", false),
+            convert: operation("convert", false),
+            release: operation("release", true),
+            acquire_all: script!("acquire_all", &acquire, resend: false),
             heartbeat: script!("heartbeat", &queue, resend: true),
             renew: script!("renew", &holders, resend: true),
-            release: Script::new("release", &release, true),
             transfer: script!("transfer", &queue, resend: true),
             force_release: script!("force_release", &queue, resend: false),
             resize: script!("resize", &capacity, resend: false),
@@ -124,16 +142,17 @@ pub(crate) struct Replies {
 
 impl Script {
     pub(crate) fn new(name: &'static str, parts: &[&str], resend: bool) -> Self {
-        Self { name, source: parts.concat(), sha: OnceLock::new(), resend }
+        let source = Source { text: parts.concat(), sha: OnceLock::new() };
+        Self { name, source: Arc::new(source), resend }
     }
 
     fn sha(&self) -> &String {
-        self.sha.get_or_init(|| redis::Script::new(&self.source).get_hash().to_owned())
+        self.source.sha.get_or_init(|| redis::Script::new(&self.source.text).get_hash().to_owned())
     }
 
     /// Calls the script once per invocation, in one pipeline.
     ///
-    /// Separate calls keep each one short and in one cluster slot, and confine an error to its lock.
+    /// Separate calls keep each one in one cluster slot. The connection merges them where that is safe.
     pub(crate) async fn call_each(
         &self,
         transport: &dyn Transport,
@@ -190,7 +209,7 @@ impl Script {
 
     fn command(&self, invocation: &Invocation, with_source: bool) -> Cmd {
         let (command, script) =
-            if with_source { ("EVAL", &self.source) } else { ("EVALSHA", self.sha()) };
+            if with_source { ("EVAL", &self.source.text) } else { ("EVALSHA", self.sha()) };
         let mut cmd = Cmd::with_capacity(4 + invocation.args.args_iter().len(), 512);
         let mut args = invocation.args();
         cmd.arg((command, script, invocation.key_count));

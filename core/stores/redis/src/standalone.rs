@@ -9,7 +9,7 @@ use leasehold_engine::raw::runtime::{Backoff, run_unless, timeout_at};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
-use redis::{Cmd, Pipeline, Value};
+use redis::{Cmd, Value};
 use tokio::sync::Notify;
 
 use super::connection::Connection;
@@ -107,11 +107,7 @@ impl Transport for Standalone {
                 ConnectionRole::Requests => self.requests.get().await?,
                 ConnectionRole::Renewal => self.renewal_connection().await?,
             };
-            let mut pipeline = Pipeline::with_capacity(commands.len());
-            for command in commands {
-                pipeline.add_command(command);
-            }
-            let replies = connection.send(&pipeline).await?;
+            let replies = connection.send(commands).await?;
             let read_only =
                 replies.iter().any(|reply| Failure::of(reply) == Some(Failure::ReadOnly));
             if read_only && !connection.closed.is_cancelled() {

@@ -1,5 +1,6 @@
 //! The queue backend for Redis. Each operation on a lock is one script call.
 
+use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -140,20 +141,26 @@ impl RedisStore {
         Invocation::new(self.keys.script_keys(name))
     }
 
-    /// Builds one call of `acquire.lua` for `requests`.
-    fn acquire_invocation(&self, requests: &[AcquireRequest], mode: &str) -> Invocation {
+    /// Builds one script call for `requests`.
+    fn acquire_invocation(&self, requests: &[AcquireRequest]) -> Invocation {
         let keys = requests.iter().flat_map(|request| self.keys.script_keys(&request.name));
-        requests.iter().fold(Invocation::new(keys).arg(mode), |call, request| {
-            let call = call
-                .arg((id(request.attempt_id), Text(request.mode.encoded())))
-                .arg((millis(request.ttl + request.lock_delay), millis(request.lock_delay)))
-                .arg((codec::encode_client(request), request.token_count()));
-            let Some(wait) = &request.wait else { return call.arg(0) };
-            call.arg((millis(wait.waiter_ttl).max(1), millis(wait.handoff_ttl)))
-                .arg((wait.max_queue, wait.priority))
-                .arg((self.channel(), self.capabilities().skips_dead_waiters))
-                .arg((wait.direct_handoff && self.sees_delivery(), wait.backlog))
+        requests.iter().fold(Invocation::new(keys), |call, request| {
+            let terms = fmt::from_fn(|f| self.write_terms(f, request));
+            call.arg((id(request.attempt_id), codec::encode_client(request), Text(terms)))
         })
+    }
+
+    /// Writes the words that `read_request` in `acquire.lua` lists.
+    fn write_terms(&self, f: &mut fmt::Formatter<'_>, request: &AcquireRequest) -> fmt::Result {
+        let duration = millis(request.ttl + request.lock_delay);
+        let lock_delay = millis(request.lock_delay);
+        write!(f, "{} {duration} {lock_delay} {}", request.mode.encoded(), request.token_count())?;
+        let Some(wait) = &request.wait else { return Ok(()) };
+        write!(f, " {} {}", millis(wait.waiter_ttl).max(1), millis(wait.handoff_ttl))?;
+        write!(f, " {} {}", wait.max_queue, wait.priority)?;
+        let needs_subscriber = u8::from(self.capabilities().skips_dead_waiters);
+        let is_direct = u8::from(wait.direct_handoff && self.sees_delivery());
+        write!(f, " {needs_subscriber} {is_direct} {} {}", wait.backlog, self.channel())
     }
 
     fn poll_interval(
@@ -181,30 +188,30 @@ impl RedisStore {
         mode: BatchMode,
     ) -> Result<Vec<AcquireResponse>> {
         self.validate(requests, mode).await?;
-        let (mode, per_call) = match mode {
-            BatchMode::Atomic => ("atomic", requests.len().max(1)),
-            BatchMode::Independent => ("independent", 1),
-            BatchMode::Convert => ("convert", 1),
-        };
-        if let Some(request) = requests.iter().find(|it| mode == "atomic" && it.wait.is_some()) {
+        let is_atomic = mode == BatchMode::Atomic;
+        if let Some(request) = requests.iter().find(|request| is_atomic && request.wait.is_some()) {
             return Err(rules::atomic_batch_wait_error(&request.name));
         }
+        let (script, per_call) = match mode {
+            BatchMode::Atomic => (&self.scripts.acquire_all, requests.len().max(1)),
+            BatchMode::Independent => (&self.scripts.acquire, 1),
+            BatchMode::Convert => (&self.scripts.convert, 1),
+        };
         let calls: SmallVec<[_; 1]> =
-            requests.chunks(per_call).map(|it| self.acquire_invocation(it, mode)).collect();
+            requests.chunks(per_call).map(|requests| self.acquire_invocation(requests)).collect();
         let transport = self.replicated(true);
-        let replies =
-            self.scripts.acquire.call_each(&transport, ConnectionRole::Requests, &calls).await?;
+        let replies = script.call_each(&transport, ConnectionRole::Requests, &calls).await?;
         let mut responses = Vec::with_capacity(requests.len());
         for (requests, reply) in requests.chunks(per_call).zip(replies.values) {
             responses.extend(decode("acquire", reply, |reply| {
-                let each =
-                    requests.iter().zip(list(reply).filter(|it| it.len() == requests.len())?);
-                let each = each.map(|(request, reply)| {
+                let replies = if is_atomic { list(reply)? } else { std::slice::from_ref(reply) };
+                let each = requests.iter().zip(replies).map(|(request, reply)| {
                     let interval =
                         |is_head, foreign| self.poll_interval(Some(request), is_head, foreign);
                     codec::acquire_response(request, reply, interval)
                 });
-                each.collect::<Option<SmallVec<[_; 1]>>>()
+                let each = each.collect::<Option<SmallVec<[_; 1]>>>();
+                each.filter(|_| replies.len() == requests.len())
             })?);
         }
         let is_queued =

@@ -1,6 +1,7 @@
 //! Runs histories against the production Lua scripts on a simulated Redis server.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use leasehold::raw::queue::AcquireResponse;
@@ -28,6 +29,41 @@ fn redis_store_matches_state_machine() {
         let keys = keys_of_names(&harness);
         if keys.is_empty() { Ok(()) } else { Err(format!("leaked keys: {keys:?}")) }
     });
+}
+
+/// Consecutive acquires and releases are sent at once, so that the connection merges them.
+#[test]
+fn merged_calls_equal_single_calls() {
+    let saved_requests = AtomicUsize::new(0);
+    let is_mergeable =
+        |op: &Op| matches!(op, Op::Acquire(_, BatchMode::Independent) | Op::Release { .. });
+    for_each_mix("merged Redis", STEPS, |history| {
+        let harnesses = [SimRedisHarness::new(1), SimRedisHarness::new(1)];
+        let [mut merged, mut single] = harnesses.each_ref().map(|harness| {
+            let store = StoreSut::new(harness, RulesSut::default().timestamp()).with_one_client();
+            // These load the script, and make the connection probe its server.
+            let release = |name| Op::Release { name, attempt: 0, tombstone_ttl: None };
+            store.apply_together(&[release(0), release(1)]);
+            store
+        });
+        let history = adapt_for_redis(history);
+        for ops in history.chunk_by(|first, second| is_mergeable(first) && is_mergeable(second)) {
+            let expected: Vec<_> = ops.iter().map(|op| single.apply(op, None)).collect();
+            let actual = match ops {
+                [op] => vec![merged.apply(op, None)],
+                _ => merged.apply_together(ops),
+            };
+            let actual = (actual, [0, 1].map(|name| merged.snapshot(name)));
+            let expected = (expected, [0, 1].map(|name| single.snapshot(name)));
+            if actual != expected {
+                return Err(format!("{ops:?}: merged: {actual:?}\n  single: {expected:?}"));
+            }
+        }
+        let [merged, single] = harnesses.each_ref().map(SimRedisHarness::request_count);
+        saved_requests.fetch_add(single.saturating_sub(merged), Ordering::Relaxed);
+        Ok(())
+    });
+    assert!(saved_requests.into_inner() > 100, "too few calls were merged");
 }
 
 /// Covers a full queue of expired waiters that a new waiter replaces, and a sole waiter that is

@@ -6,6 +6,7 @@ mod credentials;
 mod doctor;
 mod failover;
 mod faults;
+mod merging;
 mod names;
 mod outage_policy;
 mod rate_limiter;
@@ -39,6 +40,7 @@ pub(crate) fn tests() -> Vec<Test> {
         own_servers(Tier::Basic, "redis", credentials::CASES),
         doctor::tests(),
         failover::tests(),
+        merging::tests(),
         resp2::tests(),
         own_servers(Tier::Rest, "redis", sentinel::CASES),
         on_versions(sentinel::VERSION_CASES),

@@ -51,6 +51,12 @@ impl SimRedisHarness {
         keys.map(|(key, _)| String::from_utf8_lossy(key).into_owned()).collect()
     }
 
+    /// Returns the number of requests that the server has received.
+    #[must_use]
+    pub fn request_count(&self) -> usize {
+        self.network.state().request_count
+    }
+
     fn now_ms(&self) -> i64 {
         i64::try_from(self.runtime.timestamp().wall_us / 1000).unwrap_or(i64::MAX)
     }
@@ -133,6 +139,7 @@ struct Network {
 #[derive(Default)]
 struct State {
     server: Server,
+    request_count: usize,
     receivers: BTreeMap<u64, Arc<ReceiveBuffer>>,
 }
 
@@ -198,6 +205,7 @@ impl SimStream {
             let wall_us = self.network.env.timestamp().wall_us;
             state.server.engine.now_us = i64::try_from(wall_us).unwrap_or(i64::MAX);
             while let Some(request) = take_request(&mut input).map_err(io::Error::other)? {
+                state.request_count += 1;
                 for (to, bytes) in state.server.request(self.id, &request) {
                     out.extend(
                         state.receivers.get(&to).map(|receiver| (Arc::clone(receiver), bytes)),

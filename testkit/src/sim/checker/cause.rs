@@ -27,12 +27,12 @@ impl Cause<'_> {
         self.request.attempts.iter().any(|id| id == attempt)
     }
 
-    pub(super) fn is_acquire(&self) -> bool {
-        matches!(self.phase, Phase::Acquire | Phase::Heartbeat)
+    pub(super) fn acquires(&self, attempt: &[u8]) -> bool {
+        matches!(self.request.phase_of(attempt), Some(Phase::Acquire | Phase::Heartbeat))
     }
 
-    pub(super) fn is_release(&self) -> bool {
-        matches!(self.phase, Phase::Release | Phase::Tombstone)
+    pub(super) fn releases(&self, attempt: &[u8]) -> bool {
+        matches!(self.request.phase_of(attempt), Some(Phase::Release | Phase::Tombstone))
     }
 }
 

@@ -6,7 +6,6 @@ use super::cause::Cause;
 use super::keys::{self, Holders, Waiter};
 use super::state::State;
 use crate::sim::mix::Mode;
-use crate::sim::net::AttemptId;
 use crate::sim::redis::Engine;
 
 impl State {
@@ -35,9 +34,7 @@ impl State {
         });
         let follows_writer =
             writer_left || (old.is_empty() && history.last_mode == Some(Mode::Exclusive));
-        let may_follow_writer = follows_writer
-            || (old.is_empty() && history.last_mode_unknown)
-            || self.may_hide_writer(lock, old, cause);
+        let may_follow_writer = follows_writer || (old.is_empty() && history.last_mode_unknown);
         // If the writer's lease expired, an earlier request may have started the read phase while
         // no reader was reachable.
         let is_read_phase =
@@ -66,20 +63,5 @@ impl State {
             }
         }
         None
-    }
-
-    /// Returns true if one batch of releases may have both granted the lock to a writer and
-    /// released it. An earlier entry causes that grant if it releases a holder, or if it is the
-    /// first to find the lock free.
-    fn may_hide_writer(&self, lock: usize, old: &Holders, cause: Option<&Cause<'_>>) -> bool {
-        let Some(cause) = cause.filter(|cause| cause.is_release()) else { return false };
-        let mode_on_lock = |attempt: &AttemptId| {
-            let request = self.ops[*self.op_by_attempt.get(attempt)?].request;
-            (request.lock == lock).then_some(request.mode)
-        };
-        // The second search continues after the entry that the first one finds.
-        let mut released = cause.request.attempts.iter();
-        released.any(|id| old.contains_key(id) || (old.is_empty() && mode_on_lock(id).is_some()))
-            && released.any(|id| mode_on_lock(id) == Some(Mode::Exclusive) && !old.contains_key(id))
     }
 }

@@ -169,7 +169,7 @@ impl State {
                 continue;
             };
             if after.mode != before.mode {
-                let was_requested = is_own_request && cause.is_some_and(Cause::is_acquire);
+                let was_requested = cause.is_some_and(|cause| cause.acquires(attempt));
                 let has_permits = before.mode.permits() + after.mode.permits() > 0;
                 if !self.in_anomaly && (has_permits || !was_requested) {
                     let (from, to) = (before.mode, after.mode);
@@ -228,7 +228,7 @@ impl State {
         let label = Cause::label(cause);
         let expired = holder.expires_ms.is_some_and(|at| now_ms > at);
         let forced = cause.is_some_and(|cause| cause.phase == Phase::ForceRelease);
-        let released = cause.is_some_and(|cause| cause.has_attempt(attempt) && cause.is_release());
+        let released = cause.is_some_and(|cause| cause.releases(attempt));
         let history = &mut self.locks[lock];
         if !self.in_anomaly {
             (history.last_mode, history.last_mode_unknown) = (Some(holder.mode), false);
@@ -321,12 +321,13 @@ impl State {
         if cause.rejected == Rejected::All {
             return;
         }
+        self.result.coverage.merged_calls += u64::from(cause.request.is_merged());
         let now_ms = engine.now_ms();
         for attempt in &cause.request.attempts {
-            if cause.is_acquire() || cause.phase == Phase::Renew {
+            if cause.acquires(attempt) || cause.phase == Phase::Renew {
                 self.last_executed.insert(attempt.clone(), now);
             }
-            if cause.is_acquire()
+            if cause.acquires(attempt)
                 && let Some(op) = self.op_by_attempt.get(attempt)
                 && let Some(keys) = &self.locks[self.ops[*op].request.lock].keys
                 && let Some(position) = keys::position(&engine.db, keys, attempt, now_ms)
@@ -335,7 +336,9 @@ impl State {
                 let lifetime_ms = keys::waiter_lifetime_ms(&engine.db, keys, attempt, now_ms);
                 self.waiter_expiries.insert(attempt.clone(), now + lifetime_ms.unwrap_or(0) * MS);
             }
-            if cause.phase == Phase::Tombstone && cause.rejected == Rejected::None {
+            if cause.request.phase_of(attempt) == Some(Phase::Tombstone)
+                && cause.rejected == Rejected::None
+            {
                 self.tombstoned_ms.insert(attempt.clone(), now_ms);
             }
         }

@@ -280,12 +280,17 @@ impl Checker {
         let mut bytes = bytes.to_vec();
         while let Ok(Some(args)) = take_request(&mut bytes) {
             let request = ParsedRequest::new(&args);
-            if matches!(request.phase, Phase::Acquire | Phase::Heartbeat | Phase::Renew) {
-                for (attempt, keys) in request.attempts.iter().zip(&request.keys) {
+            let is_lease_request = |attempt: &&AttemptId| {
+                let phase = request.phase_of(attempt);
+                matches!(phase, Some(Phase::Acquire | Phase::Heartbeat | Phase::Renew))
+            };
+            for (attempt, keys) in request.attempts.iter().zip(&request.keys) {
+                if is_lease_request(&attempt) {
                     state.assign_attempt(&self.locks, attempt, &keys[0]);
                 }
-                state.last_sent.extend(request.attempts.into_iter().map(|id| (id, local_now)));
             }
+            let attempts = request.attempts.iter().filter(is_lease_request);
+            state.last_sent.extend(attempts.map(|id| (id.clone(), local_now)));
         }
     }
 

@@ -36,30 +36,28 @@ impl QueueStore {
 
     /// Sends the request once, and waits in the queue if the lock is busy.
     async fn enqueue(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> Result<WaitOutcome> {
-        let sent = self.env.now();
-        // Registered first, because a hand-off notification can overtake the response.
-        let waiter = self.waiters.register(request, wait);
-        let request = &self.prepare(request, wait);
+        let sent = self.waiters.before_sending(wait);
+        let prepared = &self.prepare(request, wait);
         // A slower response would leave too little of the lease.
-        let deadline = sent + REQUEST_TIMEOUT.max(request.ttl / 2);
+        let deadline = sent.at + REQUEST_TIMEOUT.max(request.ttl / 2);
         let timeout = self.availability().response_timeout(wait.deadline);
-        let send = wait.track(acquire_one(&*self.backend, request));
+        let send = wait.track(acquire_one(&*self.backend, prepared));
         let progress = || self.backend.last_response_at();
         let response = self.availability().request(deadline, timeout, progress, send).await?;
         let (AcquireResponse::Queued { is_head, retry_after }, Some(options)) =
-            (&response, request.wait)
+            (&response, prepared.wait)
         else {
-            return grant_of(request, sent, self.env.now(), response).map(WaitOutcome::Granted);
+            return grant_of(request, sent.at, self.env.now(), response).map(WaitOutcome::Granted);
         };
         let _ = wait.queued.set(());
         let due = self.waiters.heartbeat_time(*retry_after, *is_head);
         let outcome = if self.capabilities().queue {
-            self.waiters.pace.record(sent, self.env.now());
+            self.waiters.pace.record(sent.at, self.env.now());
             // This response may be slower than the request's limits have allowed for.
-            let due = due.min(sent + options.waiter_ttl / 2);
-            self.waiters.on_queued(request.attempt_id, sent, due);
-            waiter.outcome().await
+            let due = due.min(sent.at + options.waiter_ttl / 2);
+            self.waiters.register(request, wait, sent, Some(due)).outcome().await
         } else {
+            let waiter = self.waiters.register(request, wait, sent, None);
             timeout_at(&self.env, due, waiter.outcome()).await.unwrap_or(Some(WaitOutcome::Repeat))
         };
         outcome.ok_or_else(|| request.cancelled())

@@ -1,6 +1,7 @@
 //! The waiting attempts of one client: one heartbeat per lock, and the routing of hand-offs.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ const HEARTBEAT_ALIGNMENT: Duration = Duration::from_millis(50);
 /// A direct hand-off is confirmed first if it would leave the lease short of its ttl by more than
 /// one part in this many.
 const MAX_AGE_DIVISOR: u32 = 10;
+/// Unclaimed notifications are dropped once there are this many. Losing one costs a heartbeat.
+const MAX_UNCLAIMED: usize = 1024;
 
 /// How a wait in the queue ended.
 pub(super) enum WaitOutcome {
@@ -33,13 +36,15 @@ pub(super) enum WaitOutcome {
     Repeat,
 }
 
-/// Tracks the waiters of one client.
+/// Tracks the waiters of one client. An attempt that is granted at once is never entered here.
 pub(super) struct WaiterRegistry {
     env: Env,
     backend: Arc<dyn QueueBackend>,
     pub(super) availability: Availability,
     pub(super) pace: Pace,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
+    /// Counts the events after which a notification may describe data that the store has lost.
+    disruptions: AtomicU64,
     state: Mutex<State>,
     wakeup: Notify,
 }
@@ -49,6 +54,8 @@ struct State {
     waiters: HashMap<AttemptId, Waiter>,
     /// The locks with queued waiters, by the time of their next heartbeat.
     locks: Schedule<Name, QueuedWaiters>,
+    /// Notifications that have overtaken their waiter's response, or whose waiter has left.
+    unclaimed: HashMap<AttemptId, HandOffNotice>,
 }
 
 #[derive(Default)]
@@ -59,29 +66,36 @@ struct QueuedWaiters {
     deferred: Option<BootTime>,
 }
 
+/// The circumstances of a request, which limit what a later notification proves.
+#[derive(Clone, Copy)]
+pub(super) struct Sent {
+    pub(super) at: BootTime,
+    /// The number of disruptions so far, or `None` if the attempt has sent an earlier request.
+    disruptions: Option<u64>,
+}
+
 struct Waiter {
     request: AcquireRequest,
     wait: Arc<Wait>,
     /// When the last request that found it in the queue was sent. A hand-off is later than that.
-    /// `None` until the first response.
-    queued_at: Option<BootTime>,
-    /// A notification that has overtaken the first response.
-    notice: Option<HandOffNotice>,
-    /// False if a notification may describe data that the store has since lost.
-    trusts_notice: bool,
+    queued_at: BootTime,
+    /// The number of disruptions up to which a notification counts as a grant.
+    trusted_until: Option<u64>,
     outcome: oneshot::Sender<WaitOutcome>,
 }
 
 impl Waiter {
-    fn notify(self, notice: &HandOffNotice, now: BootTime) {
+    fn notify(self, notice: &HandOffNotice, now: BootTime, disruptions: u64) {
         let ttl = self.request.ttl;
-        let is_recent = |sent: &BootTime| now.since(*sent) <= ttl / MAX_AGE_DIVISOR;
-        let outcome = match notice.not_before.or(self.queued_at).filter(is_recent) {
-            Some(sent) if self.trusts_notice && !notice.provisional => {
-                let token = Some(notice.fencing_token).filter(|token| *token > 0);
-                WaitOutcome::Granted(Grant::new(token, now, lease_deadline(sent, ttl)))
-            }
-            _ => WaitOutcome::Repeat,
+        let sent = notice.not_before.unwrap_or(self.queued_at);
+        let is_grant = !notice.provisional
+            && self.trusted_until == Some(disruptions)
+            && now.since(sent) <= ttl / MAX_AGE_DIVISOR;
+        let outcome = if is_grant {
+            let token = Some(notice.fencing_token).filter(|token| *token > 0);
+            WaitOutcome::Granted(Grant::new(token, now, lease_deadline(sent, ttl)))
+        } else {
+            WaitOutcome::Repeat
         };
         let _ = self.outcome.send(outcome);
     }
@@ -131,43 +145,53 @@ impl WaiterRegistry {
             availability: Availability::new(env.clone()),
             pace: Pace::default(),
             listener: OnceLock::new(),
+            disruptions: AtomicU64::new(0),
             state: Mutex::default(),
             wakeup: Notify::new(),
         }
     }
 
-    /// Registers a waiter whose request is about to be sent.
-    pub(super) fn register(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> WaiterGuard<'_> {
+    /// Describes a request of `wait` that is about to be sent.
+    pub(super) fn before_sending(&self, wait: &Wait) -> Sent {
+        Sent { at: self.env.now(), disruptions: (!wait.was_sent()).then(|| self.disruptions()) }
+    }
+
+    /// Registers the waiter of a request that has found its lock busy. It gets a heartbeat at the given
+    /// time, if the backend has a queue.
+    pub(super) fn register(
+        self: &Arc<Self>,
+        request: &AcquireRequest,
+        wait: &Arc<Wait>,
+        sent: Sent,
+        heartbeat: Option<BootTime>,
+    ) -> WaiterGuard<'_> {
+        let attempt_id = request.attempt_id;
         let (sender, outcome) = oneshot::channel();
         let waiter = Waiter {
             request: request.clone(),
             wait: Arc::clone(wait),
-            queued_at: None,
-            notice: None,
-            trusts_notice: !wait.was_sent(),
+            queued_at: sent.at,
+            trusted_until: sent.disruptions,
             outcome: sender,
         };
-        lock(&self.state).waiters.insert(request.attempt_id, waiter);
-        WaiterGuard { registry: ForkLocal::new(self), attempt_id: request.attempt_id, outcome }
+        let guard = WaiterGuard { registry: ForkLocal::new(self), attempt_id, outcome };
+        let mut state = lock(&self.state);
+        if let Some(notice) = state.unclaimed.remove(&attempt_id) {
+            drop(state);
+            waiter.notify(&notice, self.env.now(), self.disruptions());
+            return guard;
+        }
+        state.waiters.insert(attempt_id, waiter);
+        if let Some(due) = heartbeat {
+            state.locks.get_or_default(&request.name).attempts.push(attempt_id);
+            drop(state);
+            self.schedule(&request.name, due);
+        }
+        guard
     }
 
     pub(super) fn remove(&self, attempt_id: AttemptId) {
         let _waiter = lock(&self.state).remove(attempt_id);
-    }
-
-    /// Records that the request that was sent at `sent` has joined the queue.
-    pub(super) fn on_queued(self: &Arc<Self>, id: AttemptId, sent: BootTime, heartbeat: BootTime) {
-        let mut state = lock(&self.state);
-        let Some(waiter) = state.waiters.get_mut(&id) else { return };
-        waiter.queued_at = Some(sent);
-        let name = waiter.request.name.clone();
-        if let Some(notice) = waiter.notice.take() {
-            drop(state);
-            return self.on_grant(notice);
-        }
-        state.locks.get_or_default(&name).attempts.push(id);
-        drop(state);
-        self.schedule(&name, heartbeat);
     }
 
     /// Returns when the next heartbeat is due. The head of the queue sends it just after `delay`,
@@ -212,7 +236,7 @@ impl WaiterRegistry {
     }
 
     fn take_due(&self) -> Vec<Heartbeat> {
-        let State { waiters, locks } = &mut *lock(&self.state);
+        let State { waiters, locks, .. } = &mut *lock(&self.state);
         let due = locks.take_due(self.env.now()).into_iter().filter_map(|name| {
             let queued = locks.get_mut(&name)?;
             queued.heartbeat_in_flight = true;
@@ -279,10 +303,8 @@ impl WaiterRegistry {
         let mut state = lock(&self.state);
         let repeat: Vec<_> = response.repeat.iter().filter_map(|id| state.remove(*id)).collect();
         for id in heartbeat.attempts() {
-            // A waiter whose request is in flight again has no time yet.
-            let queued_at = state.waiters.get_mut(&id).and_then(|it| it.queued_at.as_mut());
-            if let Some((queued_at, sent)) = queued_at.zip(sent) {
-                *queued_at = sent.max(*queued_at);
+            if let Some((waiter, sent)) = state.waiters.get_mut(&id).zip(sent) {
+                waiter.queued_at = sent.max(waiter.queued_at);
             }
         }
         if let Some(queued) = state.locks.get_mut(&heartbeat.name) {
@@ -297,8 +319,12 @@ impl WaiterRegistry {
         self.schedule(&heartbeat.name, due);
     }
 
+    fn disruptions(&self) -> u64 {
+        self.disruptions.load(Ordering::SeqCst)
+    }
+
     fn distrust_notices(&self) {
-        lock(&self.state).waiters.values_mut().for_each(|waiter| waiter.trusts_notice = false);
+        self.disruptions.fetch_add(1, Ordering::SeqCst);
     }
 
     fn listener(&self) -> Option<Arc<dyn StoreListener>> {
@@ -309,13 +335,14 @@ impl WaiterRegistry {
 impl BackendListener for WaiterRegistry {
     fn on_grant(&self, notice: HandOffNotice) {
         let mut state = lock(&self.state);
-        let Some(waiter) = state.waiters.get_mut(&notice.attempt_id) else { return };
-        if waiter.queued_at.is_none() {
-            waiter.notice = Some(notice);
-        } else if let Some(waiter) = state.remove(notice.attempt_id) {
+        if let Some(waiter) = state.remove(notice.attempt_id) {
             drop(state);
-            waiter.notify(&notice, self.env.now());
+            return waiter.notify(&notice, self.env.now(), self.disruptions());
         }
+        if state.unclaimed.len() >= MAX_UNCLAIMED {
+            state.unclaimed.clear();
+        }
+        state.unclaimed.insert(notice.attempt_id, notice);
     }
 
     fn on_kv_change(&self, name: &Name) {

@@ -1,22 +1,32 @@
--- Acquires locks, or queues the requests. It mirrors queue/rules/transitions.rs.
+-- Acquires a lock, or queues the request. It mirrors queue/rules/transitions.rs.
 --
--- ARGV: the batch mode, then each request as `read_request` lists it. Returns for each request one of
---   {'granted', token}                      {'cancelled'}
---   {'queued', is head, ms left, foreign}   {'queue_full'}
---   {'busy', ms left, client}               {'mode_conflict', current mode}
---   {'blocked'}: free, but not granted      {'deadlock', number of other readers}
--- "ms left" is the time until the lock may become free, or -1. If a lock's key holds application data, the
--- reply is an error, because a wait for it would never end.
+-- A response is the fencing token of a grant, or one of
+--   {'queued', is head, ms left, foreign}   {'cancelled'}
+--   {'busy', ms left, client}               {'queue_full'}
+--   {'blocked'}: free, but not granted      {'mode_conflict', current mode}
+--   {'deadlock', number of other readers}
+-- "ms left" is the time until the lock may become free, or -1.
+
+-- Reads three arguments: the attempt id, the client's record, and the terms. Those are words in one
+-- argument, because each costs the server time, and a free lock needs only the first four.
 local function read_request()
-  local request = { attempt = next_arg(), mode = next_arg(), duration = next_number(),
-    lock_delay = next_number(), client = next_arg(), token_count = next_number() }
-  local waiter_ttl = next_number()
-  if waiter_ttl > 0 then
-    request.wait = { ttl = waiter_ttl, handoff_ttl = next_arg(), max_queue = next_number(),
-      priority = next_number(), channel = next_arg(), needs_subscriber = next_arg(),
-      is_direct = next_arg() == '1', backlog = next_arg() }
-  end
+  local request = { attempt = next_arg(), client = next_arg() }
+  local mode, duration, lock_delay, token_count, wait = string.match(next_arg(), '^(%S+) (%d+) (%d+) (%d+)(.*)$')
+  request.mode, request.token_count = mode, tonumber(token_count)
+  request.duration, request.lock_delay = tonumber(duration), tonumber(lock_delay)
+  local ttl, handoff_ttl, max_queue, priority, needs_subscriber, is_direct, backlog, channel =
+    string.match(wait, '^ (%d+) (%d+) (%d+) (%S+) (%d) (%d) (%d+) (.*)$')
+  request.wait = ttl and { ttl = tonumber(ttl), handoff_ttl = handoff_ttl, max_queue = tonumber(max_queue),
+    priority = tonumber(priority), needs_subscriber = needs_subscriber, is_direct = is_direct == '1',
+    backlog = backlog, channel = channel }
   return request
+end
+
+-- Returns an error if one of a lock's keys holds application data, because a wait for it would never end.
+local function reject_data(lock)
+  for _, key in ipairs(lock.keys) do
+    if holds_data(key) then return redis.error_reply('LEASEHOLD_DATA_KEY ' .. key.name) end
+  end
 end
 
 -- Translates a capacity from before a resize. Returns the semaphore's mode if the request conflicts
@@ -124,7 +134,7 @@ local function reacquire(lock, request, own)
   own.mode = to
   extend_lease(lock, own, request.duration, request.lock_delay)
   if from == 'exclusive' and to == 'shared' then grant_readers(lock) end
-  return { 'granted', own.token }
+  return own.token
 end
 
 local function grant(lock, request)
@@ -133,7 +143,7 @@ local function grant(lock, request)
   if waiter then remove_waiter(lock, waiter) end
   add_holder(lock, { attempt = request.attempt, mode = request.mode, token = token,
     expires_at = lock.now + request.duration, lock_delay = request.lock_delay, client = request.client })
-  return { 'granted', token }
+  return token
 end
 
 local function acquire(lock, request, convert_only)
@@ -161,59 +171,3 @@ local function acquire(lock, request, convert_only)
   local response = busy(lock)
   return request.wait and response[1] == 'busy' and enqueue(lock, request) or response
 end
-
--- Returns why a request of an atomic batch cannot be granted, or nil if it can.
-local function check_grantable(lock, request)
-  local waiter = call('EXISTS', lock.queue) == 1 and get_waiter(lock, request.attempt)
-  if waiter and waiter.expires_at > lock.now and waiter.mode ~= request.mode then
-    remove_waiter(lock, waiter)
-    grant_waiters(lock)
-    return { 'mode_conflict', waiter.mode }
-  end
-  local head = grant_waiters(lock)
-  if has_tombstone(lock, request.attempt) then return { 'cancelled' } end
-  local own = own_lease(lock, request.attempt)
-  if not own then
-    return mode_conflict(lock, request) or not can_grant(lock, request, head) and busy(lock) or nil
-  end
-  if not is_compatible(own.mode, request.mode) then return { 'mode_conflict', own.mode } end
-  local is_only_reader = own.mode == 'shared' and call('ZCARD', lock.holders) == 1
-  if own.mode ~= request.mode and own.mode ~= 'exclusive' and not is_only_reader then return { 'blocked' } end
-end
-
-local batch_mode = next_arg()
-local locks, requests, responses = {}, {}, {}
-while args_read < #ARGV do
-  locks[#locks + 1], requests[#requests + 1] = load_lock(), read_request()
-  for _, key in ipairs(locks[#locks].keys) do
-    if holds_data(key) then return redis.error_reply('LEASEHOLD_DATA_KEY ' .. key.name) end
-  end
-end
-
-if batch_mode ~= 'atomic' then
-  prepare(locks[1], requests[1])
-  responses[1] = acquire(locks[1], requests[1], batch_mode == 'convert')
-  finish(locks[1])
-  return responses
-end
-
-local seen, all_grantable = {}, true
-for index, lock in ipairs(locks) do
-  local last_key = lock.second_key or lock.key
-  if seen[lock.key.name] or seen[last_key.name] then
-    responses[index] = { 'blocked' }
-  else
-    prepare(lock, requests[index])
-    responses[index] = check_grantable(lock, requests[index])
-  end
-  seen[lock.key.name], seen[last_key.name] = true, true
-  all_grantable = all_grantable and not responses[index]
-end
-for index, lock in ipairs(locks) do
-  local own = all_grantable and own_lease(lock, requests[index].attempt)
-  responses[index] = own and reacquire(lock, requests[index], own)
-    or all_grantable and grant(lock, requests[index])
-    or responses[index] or { 'blocked' }
-  finish(lock)
-end
-return responses

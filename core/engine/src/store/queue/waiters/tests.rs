@@ -17,7 +17,11 @@ fn registry() -> Arc<WaiterRegistry> {
     Arc::new(WaiterRegistry::new(Arc::new(MemoryStore::new(Arc::default(), env.clock())), &env))
 }
 
-fn register(registry: &WaiterRegistry) -> WaiterGuard<'_> {
+fn before_sending(registry: &WaiterRegistry) -> Sent {
+    registry.before_sending(&Wait::until(BootTime::NEVER))
+}
+
+fn register(registry: &Arc<WaiterRegistry>, sent: Sent) -> WaiterGuard<'_> {
     let request = AcquireRequest {
         name: Name::new("lock").unwrap(),
         mode: LockMode::Exclusive,
@@ -29,7 +33,7 @@ fn register(registry: &WaiterRegistry) -> WaiterGuard<'_> {
         owner: None,
         client_info: Arc::default(),
     };
-    registry.register(&request, &Wait::until(BootTime::NEVER))
+    registry.register(&request, &Wait::until(BootTime::NEVER), sent, Some(registry.env.now() + TTL))
 }
 
 /// Returns the outcome of a waiter that was seen in the queue `age` ago, and when that was.
@@ -38,9 +42,8 @@ fn outcome_after(
     events: impl FnOnce(&WaiterRegistry),
 ) -> (Option<WaitOutcome>, BootTime) {
     let registry = registry();
-    let waiter = register(&registry);
     let sent = registry.env.now().before(age);
-    registry.on_queued(WAITER, sent, registry.env.now() + TTL);
+    let waiter = register(&registry, Sent { at: sent, ..before_sending(&registry) });
     events(&registry);
     (waiter.outcome().now_or_never().flatten(), sent)
 }
@@ -82,8 +85,27 @@ fn a_notice_for_another_attempt_is_ignored() {
 #[test]
 fn a_notice_can_overtake_the_response() {
     let registry = registry();
-    let waiter = register(&registry);
+    let sent = before_sending(&registry);
     registry.on_grant(NOTICE);
-    registry.on_queued(WAITER, registry.env.now(), registry.env.now() + TTL);
-    assert!(matches!(waiter.outcome().now_or_never(), Some(Some(WaitOutcome::Granted(_)))));
+    let outcome = register(&registry, sent).outcome().now_or_never();
+    assert!(matches!(outcome, Some(Some(WaitOutcome::Granted(_)))));
+}
+
+#[test]
+fn a_notice_is_confirmed_after_a_failover_that_precedes_the_response() {
+    let registry = registry();
+    let sent = before_sending(&registry);
+    registry.on_grant(NOTICE);
+    registry.on_failover();
+    let outcome = register(&registry, sent).outcome().now_or_never();
+    assert!(matches!(outcome, Some(Some(WaitOutcome::Repeat))));
+}
+
+#[test]
+fn the_notices_of_departed_waiters_do_not_accumulate() {
+    let registry = registry();
+    for _ in 0..3 * MAX_UNCLAIMED {
+        registry.on_grant(HandOffNotice { attempt_id: registry.env.attempt_id(), ..NOTICE });
+    }
+    assert!(lock(&registry.state).unclaimed.len() <= MAX_UNCLAIMED);
 }

@@ -1,0 +1,100 @@
+//! Finds out whether one script may use the keys of several locks.
+//!
+//! A sharding proxy runs a script on the shard of its first key. A merged call would write the other locks
+//! to the wrong shard, where they exclude no other client. Most proxies lack RESP3, but nothing in a
+//! handshake proves that there is none. The probe therefore tests the property itself: it writes one key,
+//! and reads it from scripts whose first keys are spread over the shards.
+
+use std::sync::Mutex;
+
+use leasehold_engine::raw::sys::lock;
+use redis::aio::MultiplexedConnection;
+use redis::{Pipeline, Value};
+
+use super::codec::text;
+use super::endpoint::Endpoint;
+use super::error::Failure;
+use super::keys::INTERNAL;
+
+/// Two equal shards pass the probe with a probability of one in 2^ROUTES.
+const ROUTES: usize = 32;
+const READ_SECOND_KEY: &str = "return redis.call('GET', KEYS[2])";
+const VALUE: &str = "probe";
+/// The key outlives the probe only if the connection fails.
+const KEY_TTL_MS: u64 = 1000;
+
+/// What one connection knows about its server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Knowledge {
+    Unknown,
+    Probing,
+    /// A script reaches all keys.
+    OneShard,
+    /// The server is sharded, or does not permit the probe.
+    Unproven,
+}
+
+/// The probe of one connection. It runs only once the client has calls to merge.
+pub(super) struct ShardingProbe {
+    /// A key that only this client uses.
+    key: String,
+    knowledge: Mutex<Knowledge>,
+}
+
+impl ShardingProbe {
+    /// Creates the probe of the client that is notified on `channel`.
+    pub(super) fn new(channel: &str) -> Self {
+        Self { key: format!("{channel}:probe"), knowledge: Mutex::new(Knowledge::Unknown) }
+    }
+
+    pub(super) fn allows_merging(&self) -> bool {
+        *lock(&self.knowledge) == Knowledge::OneShard
+    }
+
+    /// Sends the probe, unless it is in flight or has a result.
+    pub(super) async fn run(&self, endpoint: &Endpoint, mut redis: MultiplexedConnection) {
+        match &mut *lock(&self.knowledge) {
+            knowledge @ Knowledge::Unknown => *knowledge = Knowledge::Probing,
+            _ => return,
+        }
+        let pipeline = self.commands(&endpoint.config.prefix);
+        let Ok(replies) = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await else {
+            return;
+        };
+        *lock(&self.knowledge) = conclude(endpoint, &replies);
+    }
+
+    fn commands(&self, prefix: &str) -> Pipeline {
+        let mut pipeline = Pipeline::new();
+        pipeline.cmd("SET").arg((&self.key, VALUE, "PX", KEY_TTL_MS));
+        for route in 0..ROUTES {
+            let first_key = format!("{prefix}{INTERNAL}{route}}}:probe");
+            pipeline.cmd("EVAL").arg((READ_SECOND_KEY, 2, first_key, &self.key));
+        }
+        pipeline.cmd("DEL").arg(&self.key);
+        pipeline
+    }
+}
+
+fn conclude(endpoint: &Endpoint, replies: &[Value]) -> Knowledge {
+    let found = replies.iter().filter(|reply| text(reply) == Some(VALUE)).count();
+    if found == ROUTES {
+        return Knowledge::OneShard;
+    }
+    // The key was deleted as planned, so it has not expired during a pause of the server.
+    let has_lasted = replies.last() == Some(&Value::Int(1));
+    let url = endpoint.config.redacted_url.clone();
+    match replies.iter().find_map(Failure::of) {
+        Some(Failure::ReadOnly | Failure::Busy | Failure::OutOfMemory | Failure::CannotPersist) => {
+            return Knowledge::Unknown;
+        }
+        None if !has_lasted => return Knowledge::Unknown,
+        None => endpoint.env.log(move || {
+            tracing::warn!(%url, "the server is a sharding proxy, behind which multi-locks are unsafe: add protocol=2 to the URL");
+        }),
+        Some(_) => endpoint.env.log(move || {
+            tracing::info!(%url, "the server rejects scripts with the keys of several locks; calls are not merged");
+        }),
+    }
+    Knowledge::Unproven
+}
