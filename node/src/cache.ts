@@ -2,9 +2,10 @@
 
 import { type Codec, decodeValue, encodeValue, requireCodec } from "./codec.js";
 import { runOutside } from "./enclosing.js";
+import type { LeaseHandle } from "./lease-handle.js";
 import { Lease } from "./lease.js";
 import { acquire, call, open, tryAcquire } from "./messages.js";
-import type { Handle, LeaseHandle } from "./native.js";
+import type { Handle } from "./native.js";
 import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
 import { runAndReport, thrown } from "./outcome.js";
 import { INSPECT } from "./platform.js";

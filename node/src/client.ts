@@ -5,6 +5,7 @@ import { Cache, type CacheOptions } from "./cache.js";
 import { ClientBase, encodePage, openClient } from "./client-base.js";
 import type { ClientOptions, ListOptions } from "./client-base.js";
 import { CountDownLatch, type CountDownLatchOptions } from "./count-down-latch.js";
+import { table } from "./dispatcher.js";
 import { DoubleBarrier } from "./double-barrier.js";
 import { Election } from "./election.js";
 import { InvalidInputError } from "./errors.js";
@@ -224,7 +225,7 @@ export class Client extends ClientBase {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const message = protocol.resume({ ticket: requireString("the ticket", ticket) });
     const lease = await acquire(this.handle, message, undefined, signal);
-    return new Lease(lease.name(), lease);
+    return new Lease(table.name(lease.id), lease);
   }
 
   /** Resumes a ticket, runs `callback`, and releases the lock, with the default options. */

@@ -6,12 +6,13 @@
  */
 
 import { addAbortCallback, callIsolated, removeAbortCallback } from "./abort.js";
-import type { LeaseHandle, Operation } from "./native.js";
+import type { LeaseId, Operation } from "./native.js";
 import {
   createKeepAlive,
   native,
   perThread,
   registerExitHook,
+  shareWrites,
   yieldToEventLoop,
 } from "./platform.js";
 
@@ -20,25 +21,32 @@ const MAX_IMMEDIATE_COMPLETIONS = 64;
 let immediateCompletions = 0;
 
 const state = perThread("dispatcher", () => {
-  const queue = new native.CompletionQueue(dispatchCompletions);
-  const awaited = new Map<number, { operation: Operation; resolve(): void }>();
-  const exitHooks = [() => awaited.forEach(({ operation }) => operation.cancel())];
+  const table = new native.IdTable(dispatchCompletions);
+  const awaited = new Map<number, () => void>();
+  const exitHooks = [() => awaited.forEach((_, id) => table.cancel(id as Operation))];
   registerExitHook(() => exitHooks.forEach((hook) => hook()));
   const listeners = new Map<number, () => void>();
-  return { queue, awaited, exitHooks, listeners, keepAlive: createKeepAlive(), lastId: 0 };
+  return { table, awaited, exitHooks, listeners, keepAlive: createKeepAlive() };
 });
-const { queue, awaited, listeners, keepAlive } = state;
+const { awaited, listeners, keepAlive } = state;
+
+/** The operations and leases of this thread. */
+export const { table } = state;
 
 /** The functions that run when the process begins to exit. */
 export const { exitHooks } = state;
 
 /** Handles all ids that are in the queue now. */
 export function dispatchCompletions(): void {
-  for (const id of queue.drain()) {
-    const entry = awaited.get(id);
-    if (entry !== undefined) {
+  const ids = table.drain();
+  if (ids.length > 1) {
+    shareWrites();
+  }
+  for (const id of ids) {
+    const resolve = awaited.get(id);
+    if (resolve !== undefined) {
       stopAwaiting(id);
-      entry.resolve();
+      resolve();
     } else {
       const listener = listeners.get(id);
       if (listener !== undefined) {
@@ -57,43 +65,40 @@ export function awaitDone(
   operation: Operation,
   signals?: readonly AbortSignal[],
 ): Promise<void> | undefined {
-  const id = ++state.lastId;
-  if (!operation.notify(queue, id)) {
+  if (!table.notify(operation)) {
     return yieldOccasionally();
   }
   return new Promise((resolve) => {
     if (signals === undefined) {
-      return startAwaiting(id, operation, resolve);
+      return startAwaiting(operation, resolve);
     }
     const finish = (): void => {
       signals.forEach((signal) => removeAbortCallback(signal, abort));
       resolve();
     };
     const abort = (): void => {
-      stopAwaiting(id);
-      operation.cancel();
+      stopAwaiting(operation);
+      table.cancel(operation);
       finish();
     };
-    startAwaiting(id, operation, finish);
+    startAwaiting(operation, finish);
     signals.forEach((signal) => addAbortCallback(signal, abort));
   });
 }
 
 /** Calls `listener` later, when `operation` has finished, without keeping the process alive. */
 export function onDone(operation: Operation, listener: () => void): void {
-  const id = ++state.lastId;
-  if (operation.notify(queue, id)) {
-    listeners.set(id, listener);
+  if (table.notify(operation)) {
+    listeners.set(operation, listener);
   } else {
     void Promise.resolve(yieldOccasionally()).then(listener);
   }
 }
 
 /** Calls `listener` if `lease` is lost, and returns the id for `removeLossListener`. */
-export function addLossListener(lease: LeaseHandle, listener: () => void): number {
-  const id = ++state.lastId;
+export function addLossListener(lease: LeaseId, listener: () => void): number {
+  const id = table.notifyLost(lease);
   listeners.set(id, listener);
-  lease.notifyLost(queue, id);
   return id;
 }
 
@@ -107,8 +112,8 @@ function yieldOccasionally(): Promise<void> | undefined {
   return immediateCompletions === 0 ? yieldToEventLoop() : undefined;
 }
 
-function startAwaiting(id: number, operation: Operation, resolve: () => void): void {
-  awaited.set(id, { operation, resolve });
+function startAwaiting(operation: Operation, resolve: () => void): void {
+  awaited.set(operation, resolve);
   if (awaited.size === 1) {
     keepAlive.ref();
   }

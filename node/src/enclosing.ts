@@ -6,7 +6,9 @@
  * both, from the leases that a message's handle has.
  */
 
-import type { Handle, LeaseHandle } from "./native.js";
+import { table } from "./dispatcher.js";
+import type { LeaseHandle } from "./lease-handle.js";
+import type { Handle } from "./native.js";
 import { createContextStorage } from "./platform.js";
 
 /** A callback under a lease. A task's context can outlive it, so `lease` is cleared at its end. */
@@ -27,7 +29,7 @@ function firstRunning(frame: Frame | undefined): Frame | undefined {
 /** Returns the frame of the work that `lease` protects. Clear its `lease` when that work ends. */
 export function openFrame(lease: LeaseHandle): Frame {
   if (innermost !== undefined) {
-    lease.setScoped();
+    table.setScoped(lease.id);
   }
   return { lease, outer: firstRunning(innermost?.getStore()) };
 }

@@ -1,8 +1,8 @@
 /** Reads the events of a native subscription. */
 
 import { callIsolated, throwIfAborted } from "./abort.js";
-import { awaitDone, onDone } from "./dispatcher.js";
-import { type Converter, decode, takeResponse } from "./messages.js";
+import { awaitDone, onDone, table } from "./dispatcher.js";
+import { type Converter, cancelIfAborted, decode, takeResponse } from "./messages.js";
 import type { Operation, Subscription } from "./native.js";
 import { emitWarning } from "./platform.js";
 
@@ -36,12 +36,13 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
     const [signal, closed] = [this.#signal, this.#closed.signal];
     while (!closed.aborted) {
       throwIfAborted(signal);
-      const ready = this.#subscription.ready();
+      const ready = table.ready(this.#subscription);
       await awaitDone(ready, signal === undefined ? [closed] : [signal, closed]);
       if (closed.aborted) {
+        table.cancel(ready);
         break;
       }
-      throwIfAborted(signal);
+      cancelIfAborted(ready, signal);
       if (!hasEvent(ready, this.#lock)) {
         break;
       }
@@ -90,7 +91,7 @@ export function forwardEvents(
     return event !== null;
   };
   const listen = (): void => {
-    const awaited = (ready = subscription.ready());
+    const awaited = (ready = table.ready(subscription));
     // Not a promise, because Cloudflare Workers drop its continuation when the request ends.
     onDone(awaited, () => {
       try {
@@ -108,8 +109,8 @@ export function forwardEvents(
   const flush = (): void => {
     do {
       // While it is pending, another call of `ready` would queue behind it.
-      ready.cancel();
-      ready = subscription.ready();
+      table.cancel(ready);
+      ready = table.ready(subscription);
     } while (deliver());
   };
   return { flush };

@@ -2,9 +2,10 @@
 
 import { addAbortCallback, removeAbortCallback } from "./abort.js";
 import { isUnder, runOutside } from "./enclosing.js";
+import type { LeaseHandle } from "./lease-handle.js";
 import { Lease } from "./lease.js";
 import { callSync, open, tryAcquire } from "./messages.js";
-import type { Handle, LeaseHandle } from "./native.js";
+import type { Handle } from "./native.js";
 import type { AbortOptions, Duration } from "./options.js";
 import { runAndReport, thrown } from "./outcome.js";
 import { INSPECT, emitWarning } from "./platform.js";

@@ -1,24 +1,15 @@
 /** The behaviour that single leases and multi-leases share. */
 
-import { addLossListener, awaitDone, removeLossListener } from "./dispatcher.js";
+import { addLossListener, awaitDone, removeLossListener, table } from "./dispatcher.js";
 import { type LockError, LockLostError, fromNativeError, withLockName } from "./errors.js";
+import type { LeaseHandle } from "./lease-handle.js";
 import { call, callSync } from "./messages.js";
-import type { LeaseHandle, Operation } from "./native.js";
+import type { Operation } from "./native.js";
 import type { Duration } from "./options.js";
-import { bindContext, emitWarning } from "./platform.js";
+import { bindContext } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type { LostReason, ReleaseStatus } from "./records.js";
 import { encodeTtl, requireCallback } from "./validate.js";
-
-const unreachable = new FinalizationRegistry<LeaseHandle>((lease) => {
-  if (lease.anyHeld()) {
-    emitWarning(
-      "LEASEHOLD_UNREACHABLE_LEASE",
-      `the lease of lock ${JSON.stringify(lease.name())} is unreachable but was never released; ` +
-        "the lock stays held until maxHold or the end of the process",
-    );
-  }
-});
 
 /** The base class of `Lease` and `MultiLease`. */
 export abstract class LeaseBase implements AsyncDisposable {
@@ -39,9 +30,6 @@ export abstract class LeaseBase implements AsyncDisposable {
     this.name = name;
     this.native = native;
     this.#parent = parent;
-    if (parent === undefined) {
-      unreachable.register(this, native, this);
-    }
   }
 
   /**
@@ -49,17 +37,17 @@ export abstract class LeaseBase implements AsyncDisposable {
    * is correct even after the process was paused. Once false, it stays false.
    */
   get isHeld(): boolean {
-    return this.native.isHeld();
+    return table.isHeld(this.native.id);
   }
 
   /** The milliseconds for which the lease stays valid without a renewal, or 0 if it has ended. */
   get remaining(): number {
-    return this.native.remainingSeconds() * 1000;
+    return table.remainingSeconds(this.native.id) * 1000;
   }
 
   /** Why the lease was lost, if it was. */
   get lostReason(): LostReason | undefined {
-    return this.native.lostReason() ?? undefined;
+    return table.lostReason(this.native.id) ?? undefined;
   }
 
   /**
@@ -71,7 +59,7 @@ export abstract class LeaseBase implements AsyncDisposable {
       this.#controller = new AbortController();
       if (!this.#ended) {
         // The listener keeps the lease reachable, even if only code that awaits the loss uses it.
-        this.#listenerId = addLossListener(this.native, () => this.#abortIfLost());
+        this.#listenerId = addLossListener(this.native.id, () => this.#abortIfLost());
       }
     }
     // The notification may still be waiting for the event loop.
@@ -202,7 +190,7 @@ export abstract class LeaseBase implements AsyncDisposable {
 
   /** @internal */
   startRelease(): Operation {
-    const operation = this.native.release();
+    const operation = table.release(this.native.id);
     this.markEnded();
     return operation;
   }
@@ -210,7 +198,11 @@ export abstract class LeaseBase implements AsyncDisposable {
   /** @internal */
   takeStatus(release: Operation): ReleaseStatus {
     try {
-      return release.takeStatus();
+      const status = table.takeStatus(release);
+      if (status === "released") {
+        this.native.retire();
+      }
+      return status;
     } catch (error) {
       throw fromNativeError(error, this.name);
     }
@@ -224,9 +216,8 @@ export abstract class LeaseBase implements AsyncDisposable {
       removeLossListener(this.#listenerId);
     }
     const parent = this.#parent;
-    if (parent === undefined) {
-      unreachable.unregister(this);
-    } else if (!parent.#ended && parent.#controller !== undefined && !parent.native.anyHeld()) {
+    const listens = parent !== undefined && !parent.#ended && parent.#controller !== undefined;
+    if (listens && !table.anyHeld(parent.native.id)) {
       parent.markEnded();
     }
   }

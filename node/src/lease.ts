@@ -1,5 +1,6 @@
 /** One grant of one lock. */
 
+import { table } from "./dispatcher.js";
 import { UnsupportedError, fromNativeError } from "./errors.js";
 import { EventStream, forwardEvents } from "./event-stream.js";
 import { LeaseBase } from "./lease-base.js";
@@ -40,7 +41,7 @@ export class Lease extends LeaseBase {
    */
   get fencingToken(): number {
     try {
-      return this.native.fencingToken();
+      return table.fencingToken(this.native.id);
     } catch (error) {
       throw fromNativeError(error, this.name);
     }

@@ -1,7 +1,7 @@
 /** A handle on a named lock. */
 
 import { throwIfAborted } from "./abort.js";
-import { awaitDone } from "./dispatcher.js";
+import { awaitDone, table } from "./dispatcher.js";
 import { Lease } from "./lease.js";
 import { forCaller, takeLease } from "./messages.js";
 import type { Handle, Operation } from "./native.js";
@@ -123,7 +123,7 @@ export class Lock {
       requireOptions(given, tryOnly ? TRY_KEYS : LOCK_KEYS),
     );
     throwIfAborted(given?.signal);
-    return forCaller(this.handle).lock(name, parseOptions(options, name), owner, tryOnly);
+    return table.lock(forCaller(this.handle), name, parseOptions(options, name), owner, tryOnly);
   }
 
   #take(operation: Operation, options: TryOptions | undefined): Lease | null {

@@ -1,10 +1,11 @@
 /** Sends messages to native handles. In each function, `lock` is the name to put in errors. */
 
 import { throwIfAborted } from "./abort.js";
-import { awaitDone } from "./dispatcher.js";
+import { awaitDone, table } from "./dispatcher.js";
 import { withEnclosingLeases } from "./enclosing.js";
 import { fromNativeError } from "./errors.js";
-import type { Handle, LeaseHandle, Operation, Payload, Subscription } from "./native.js";
+import { LeaseHandle } from "./lease-handle.js";
+import type { Handle, Operation, Payload, Subscription } from "./native.js";
 import { native } from "./platform.js";
 import type { Acquisition, Request, Spec, Topic } from "./protocol.js";
 
@@ -46,10 +47,18 @@ export function decode<T>(payload: Payload, convert: Converter<T>): T {
   return convert(JSON.parse(payload.json), payload.bytes ?? NO_BYTES);
 }
 
+/** Throws if `signal` has aborted. It first discards the result, which releases a granted lease. */
+export function cancelIfAborted(operation: Operation, signal: AbortSignal | undefined): void {
+  if (signal?.aborted) {
+    table.cancel(operation);
+    throwIfAborted(signal);
+  }
+}
+
 /** Returns the response of a finished operation. */
 export function takeResponse(operation: Operation, lock?: string): Payload {
   try {
-    return operation.takeResponse();
+    return table.takeResponse(operation);
   } catch (error) {
     throw fromNativeError(error, lock);
   }
@@ -57,7 +66,7 @@ export function takeResponse(operation: Operation, lock?: string): Payload {
 
 /** Sends a request that needs no store, and has therefore finished when `start` returns. */
 export function callSync<T>(handle: Handle, request: Request<T>, lock?: string): T {
-  const operation = handle.start(request.name, request.json, request.bytes);
+  const operation = table.start(handle, request.name, request.json, request.bytes);
   return decode(takeResponse(operation, lock), request.convert);
 }
 
@@ -68,12 +77,12 @@ export async function call<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   throwIfAborted(signal);
-  const operation = handle.start(request.name, request.json, request.bytes);
+  const operation = table.start(handle, request.name, request.json, request.bytes);
   const pending = awaitDone(operation, signal && [signal]);
   if (pending !== undefined) {
     await pending;
   }
-  throwIfAborted(signal);
+  cancelIfAborted(operation, signal);
   return decode(takeResponse(operation, lock), request.convert);
 }
 
@@ -90,11 +99,8 @@ export async function tryAcquire(
   signal: AbortSignal | undefined,
 ): Promise<LeaseHandle | null> {
   throwIfAborted(signal);
-  const operation = forCaller(handle).acquire(
-    acquisition.name,
-    acquisition.json,
-    acquisition.bytes,
-  );
+  const { name, json, bytes } = acquisition;
+  const operation = table.acquire(forCaller(handle), name, json, bytes);
   const pending = awaitDone(operation, signal && [signal]);
   if (pending !== undefined) {
     await pending;
@@ -108,13 +114,10 @@ export function takeLease(
   lock: string | undefined,
   signal: AbortSignal | undefined,
 ): LeaseHandle | null {
-  if (signal?.aborted) {
-    // This releases a lease that was granted before the abort.
-    operation.cancel();
-    throwIfAborted(signal);
-  }
+  cancelIfAborted(operation, signal);
   try {
-    return operation.takeLease();
+    const id = table.takeLease(operation);
+    return id === null ? null : new LeaseHandle(id);
   } catch (error) {
     throw fromNativeError(error, lock);
   }

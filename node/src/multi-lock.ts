@@ -1,11 +1,13 @@
 /** Acquiring multiple locks together. */
 
+import { table } from "./dispatcher.js";
 import { InvalidInputError, LockTimeoutError, withLockName } from "./errors.js";
 import { LeaseBase } from "./lease-base.js";
+import type { LeaseHandle } from "./lease-handle.js";
 import { Lease } from "./lease.js";
 import { Lock } from "./lock.js";
 import { acquire, callSync, tryAcquire } from "./messages.js";
-import type { Handle, LeaseHandle } from "./native.js";
+import type { Handle } from "./native.js";
 import { LOCK_KEYS, type LockOptions, TRY_KEYS, type TryOptions, encodeLock } from "./options.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
@@ -45,8 +47,8 @@ export class MultiLease extends LeaseBase implements Iterable<Lease> {
 
   /** @internal */
   constructor(native: LeaseHandle) {
-    super(native.name(), native);
-    this.each = native.parts().map((part) => new Lease(part.name(), part, this));
+    super(table.name(native.id), native);
+    this.each = native.parts().map((part) => new Lease(table.name(part.id), part, this));
   }
 
   /** The number of leases. */

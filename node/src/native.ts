@@ -5,14 +5,11 @@ import type { LostReason, ReleaseStatus } from "./records.js";
 /** Methods that fail throw an `Error` whose message is a `Failure` as JSON. */
 export interface NativeModule {
   readonly Handle: new () => Handle;
-  readonly CompletionQueue: new (wake: () => void) => CompletionQueue;
+  readonly IdTable: new (wake: () => void) => IdTable;
 }
 
 export interface Handle {
   open(name: string, json: string): Handle;
-  start(name: string, json: string, bytes: Uint8Array | undefined): Operation;
-  acquire(name: string, json: string, bytes: Uint8Array | undefined): Operation;
-  lock(name: string, options: Handle, owner: string | undefined, tryOnly: boolean): Operation;
   subscribe(name: string, json: string): Subscription;
   join(other: Handle): Handle;
   traced(tracer: Handle, traceparent: string): Handle;
@@ -23,35 +20,49 @@ export interface Payload {
   readonly bytes?: Uint8Array;
 }
 
-export interface Operation {
-  notify(queue: CompletionQueue, id: number): boolean;
-  takeResponse(): Payload;
-  takeStatus(): ReleaseStatus;
-  takeLease(): LeaseHandle | null;
-  cancel(): void;
-}
+/** The id of an asynchronous call. The table keeps it until its result is taken or it is cancelled. */
+export type Operation = number & { readonly kind: "operation" };
+/** The id of a lease, which only a `LeaseHandle` keeps. */
+export type LeaseId = number & { readonly kind: "lease" };
 
-export interface LeaseHandle {
-  handle(): Handle;
-  parts(): LeaseHandle[];
-  name(): string;
-  fencingToken(): number;
-  isHeld(): boolean;
-  anyHeld(): boolean;
-  setScoped(): void;
-  remainingSeconds(): number;
-  lostReason(): LostReason | null;
-  notifyLost(queue: CompletionQueue, id: number): void;
-  release(): Operation;
+export interface IdTable {
+  drain(): number[];
+  size(): number;
+
+  start(handle: Handle, name: string, json: string, bytes: Uint8Array | undefined): Operation;
+  acquire(handle: Handle, name: string, json: string, bytes: Uint8Array | undefined): Operation;
+  lock(
+    handle: Handle,
+    name: string,
+    options: Handle,
+    owner: string | undefined,
+    tryOnly: boolean,
+  ): Operation;
+  ready(subscription: Subscription): Operation;
+  notify(operation: Operation): boolean;
+  cancel(operation: Operation): void;
+  takeResponse(operation: Operation): Payload;
+  takeStatus(operation: Operation): ReleaseStatus;
+  takeLease(operation: Operation): LeaseId | null;
+
+  handle(lease: LeaseId): Handle;
+  parts(lease: LeaseId): ArrayLike<LeaseId>;
+  name(lease: LeaseId): string;
+  fencingToken(lease: LeaseId): number;
+  isHeld(lease: LeaseId): boolean;
+  anyHeld(lease: LeaseId): boolean;
+  setScoped(lease: LeaseId): void;
+  remainingSeconds(lease: LeaseId): number;
+  lostReason(lease: LeaseId): LostReason | null;
+  notifyLost(lease: LeaseId): number;
+  release(lease: LeaseId): Operation;
+  forget(lease: LeaseId): void;
+  retire(lease: LeaseId): string | null;
+  restore(record: string): LeaseId;
 }
 
 export interface Subscription {
-  ready(): Operation;
   tryNext(): Payload | null;
-}
-
-export interface CompletionQueue {
-  drain(): number[];
 }
 
 /** An error as the native module reports it. */

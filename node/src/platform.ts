@@ -19,6 +19,8 @@ import type { LogEvent } from "./records.js";
 interface NodeModule extends NativeModule {
   realm(): typeof globalThis;
   stopRenewing(): void;
+  beginWriteBatch(): void;
+  endWriteBatch(): void;
 }
 
 /**
@@ -180,6 +182,16 @@ const schedule = setImmediate;
 /** Resolves in the next iteration of the event loop. */
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => schedule(resolve));
+}
+
+// Jest may replace the sandbox's, but not Node's own.
+const { nextTick } = binary.realm().process ?? process;
+const resolved = Promise.resolve();
+
+/** Lets the requests that are made until no microtask is left share a write. */
+export function shareWrites(): void {
+  binary.beginWriteBatch();
+  void resolved.then(() => nextTick(binary.endWriteBatch));
 }
 
 /** Returns an object that keeps the process alive between `ref()` and `unref()`. */

@@ -1,5 +1,6 @@
 /** The service registry. */
 
+import { table } from "./dispatcher.js";
 import { EventStream } from "./event-stream.js";
 import { Lease } from "./lease.js";
 import { acquire, call, callSync, subscribe } from "./messages.js";
@@ -77,7 +78,7 @@ export class Service {
       wait: optional(encodeDuration, "wait", wait),
     });
     const lease = await acquire(this.#client, message, this.name, signal);
-    return new Registration(lease.name(), lease);
+    return new Registration(table.name(lease.id), lease);
   }
 
   /** Returns the live instances, sorted by id. */

@@ -1,10 +1,11 @@
 /** Sagas. */
 
 import { type Codec, decodeValue, encodeValue, requireCodec } from "./codec.js";
+import type { LeaseHandle } from "./lease-handle.js";
 import { Lease } from "./lease.js";
 import { acquire, call, callSync, open, tryAcquire } from "./messages.js";
 import { MultiLease } from "./multi-lock.js";
-import type { Handle, LeaseHandle } from "./native.js";
+import type { Handle } from "./native.js";
 import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
 import { reportFailure, runAndReport, thrown } from "./outcome.js";
 import { INSPECT } from "./platform.js";

@@ -330,15 +330,16 @@ for (const store of STORES) {
 }
 
 test("a cancel that throws does not prevent other cancellations", async () => {
-  // Native operations never throw from cancel(), so the test uses fake ones.
+  // The native table never throws from cancel(), so the test replaces its methods.
   const program = `
     import { once } from "node:events";
     import { createRequire } from "node:module";
-    const { awaitDone } = createRequire("/")(process.argv[1]);
+    const { awaitDone, table } = createRequire("/")(process.argv[1]);
+    table.notify = () => true;
+    table.cancel = (id) => { if (id === 1) throw new Error("cancel failed"); };
     const abort = new AbortController();
-    const wait = (cancel) => awaitDone({ notify: () => true, cancel }, [abort.signal]);
-    wait(() => { throw new Error("cancel failed"); });
-    const other = wait(() => {});
+    awaitDone(1, [abort.signal]);
+    const other = awaitDone(2, [abort.signal]);
     const thrown = once(process, "uncaughtException");
     abort.abort();
     console.log(await other, (await thrown)[0].message);

@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { createHook } from "node:async_hooks";
+import { createRequire } from "node:module";
 import { type TestContext, test } from "node:test";
+import { getHeapStatistics } from "node:v8";
 
 import { InvalidInputError, Owner, connect } from "leasehold";
 
@@ -16,6 +18,13 @@ async function jsonOf(t: TestContext, work: () => Promise<unknown>): Promise<str
     ...stringify.mock.calls.map((call) => call.result!),
     ...parse.mock.calls.map((call) => call.arguments[0]),
   ];
+}
+
+/** Returns the number of operations and leases that the native module keeps for this thread. */
+function nativeEntries(): number {
+  const modules = Object.values(createRequire(import.meta.url).cache);
+  const binary = modules.find((module) => module!.filename.endsWith(".node"))!.exports;
+  return binary[Symbol.for("leasehold.dispatcher")].table.size();
 }
 
 test("a cycle uses no JSON", async (t) => {
@@ -37,6 +46,59 @@ test("a cycle uses no JSON", async (t) => {
     });
   await cycles(1);
   assert.deepEqual(await jsonOf(t, () => cycles(2)), []);
+});
+
+test("a cycle creates no native object, and leaves no entry in the native table", async () => {
+  await using client = connect("memory://");
+  // Node creates a native object for each signal.
+  const signal = AbortSignal.abort();
+  const cycles = async (count: number): Promise<unknown[]> => {
+    const leases = [];
+    for (let round = 0; round < count; round += 1) {
+      leases.push(await client.withLock("a", (lease) => [lease, lease.fencingToken]));
+      const reader = await client.rwlock("b").read().acquire();
+      leases.push(reader, await reader.release());
+      await assert.rejects(client.acquire("a", { signal }));
+    }
+    return leases;
+  };
+  await cycles(1);
+  const entries = nativeEntries();
+  // Node-API keeps a global handle of at least 16 bytes for each object that it wraps.
+  const handleBytes = getHeapStatistics().used_global_handles_size;
+  const leases = await cycles(1000);
+  const growth = getHeapStatistics().used_global_handles_size - handleBytes;
+  assert.ok(growth < 1000, `${growth} bytes for ${leases.length} results`);
+  assert.ok(nativeEntries() <= entries, `${nativeEntries()} entries`);
+});
+
+test("a released lease answers for itself, whichever lease came after it", async () => {
+  await using client = connect("memory://");
+  const owner = new Owner(7n);
+  const [first, token] = await client.withLock("a", { owner }, (lease) => {
+    return [lease, lease.fencingToken] as const;
+  });
+  const reader = await client
+    .rwlock("b")
+    .read()
+    .withLock((lease) => lease);
+  await using second = await client.acquire("a");
+
+  assert.deepEqual([first.name, first.fencingToken, first.mode], ["a", token, "exclusive"]);
+  assert.deepEqual([first.isHeld, first.remaining, first.lostReason], [false, 0, undefined]);
+  assert.deepEqual([first.owner, first.degraded, first.signal.aborted], [owner, false, false]);
+  assert.equal(await first.release(), "already_released");
+  first.touch();
+  first.cancelMinHold();
+  const released = { name: "LockLostError", message: /the lease of lock "a" was released/ };
+  assert.throws(() => first.check(), released);
+  await assert.rejects(first.extend("1h"), released);
+  await assert.rejects(first.detach(), released);
+  await assert.rejects(first.downgrade(), released);
+  assert.equal((await first.releaseRequests().next()).done, true);
+  assert.equal(typeof reader.epoch, "number");
+  assert.throws(() => reader.fencingToken, /held for reading/);
+  assert.ok(second.isHeld && second.remaining <= 30_000);
 });
 
 test("each of more sets of options than are cached applies", async () => {

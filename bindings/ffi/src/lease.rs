@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use leasehold::{Error, Lease, LostReason, MultiLease, ReleaseStatus, Result};
 
+use crate::released_lease::ReleasedLease;
 use crate::{CompletionQueue, Handle, Operation, Output};
 
 /// The result of an acquisition: a lease, multiple leases, or a recipe's guard.
@@ -19,6 +20,7 @@ pub(crate) trait Acquired: Any + Send + Sync {
             match self.selection() {
                 Selection::One(lease) => lease.release().await,
                 Selection::All(leases) => ReleaseStatus::combine(&leases.release().await),
+                Selection::Released(_) => ReleaseStatus::AlreadyReleased,
             }
         })
     }
@@ -31,6 +33,7 @@ pub(crate) trait Acquired: Any + Send + Sync {
 pub(crate) enum Selection<'a> {
     One(&'a Lease),
     All(&'a MultiLease),
+    Released(&'a ReleasedLease),
 }
 
 impl<'a> Selection<'a> {
@@ -38,16 +41,18 @@ impl<'a> Selection<'a> {
         match *self {
             Self::One(lease) => std::slice::from_ref(lease),
             Self::All(leases) => leases,
+            Self::Released(_) => &[],
         }
     }
 }
 
-/// Evaluates the same expression for a `Lease` or a `MultiLease`.
+/// Evaluates the same expression for each kind of [`Selection`].
 macro_rules! select {
     ($handle:expr, $it:ident => $body:expr) => {
         match $handle.selection() {
             $crate::lease::Selection::One($it) => $body,
             $crate::lease::Selection::All($it) => $body,
+            $crate::lease::Selection::Released($it) => $body,
         }
     };
 }
@@ -147,6 +152,9 @@ impl LeaseHandle {
     /// Returns the lock's name, or the names separated by commas.
     #[must_use]
     pub fn name(&self) -> String {
+        if let Some(released) = self.released() {
+            return released.name.clone();
+        }
         self.leases().iter().map(|lease| lease.name().as_str()).collect::<Vec<_>>().join(", ")
     }
 
@@ -155,7 +163,10 @@ impl LeaseHandle {
     /// # Errors
     /// `UNSUPPORTED` if the lease has none; `INVALID_INPUT` for multiple leases.
     pub fn fencing_token(&self) -> Result<u64> {
-        self.single()?.fencing_token()
+        match self.released() {
+            Some(released) => released.fencing_token(),
+            None => self.single()?.fencing_token(),
+        }
     }
 
     /// Returns whether all leases are held, judging by their local deadlines.
@@ -247,10 +258,24 @@ impl LeaseHandle {
     pub(crate) fn single(&self) -> Result<&Lease> {
         match self.selection() {
             Selection::One(lease) => Ok(lease),
+            Selection::Released(released) => Err(released.error()),
             Selection::All(_) => {
                 Err(Error::invalid_input("this is a multi-lock: use one of its leases"))
             }
         }
+    }
+
+    /// Returns the record of a released lease, unless it is a recipe's or has more to tell.
+    pub(crate) fn to_record(&self) -> Option<ReleasedLease> {
+        match self.held() {
+            Held::Lease(lease) => ReleasedLease::of(lease),
+            Held::Other(_) => None,
+        }
+    }
+
+    /// Returns the record that this handle was made from, if it was.
+    pub(crate) fn released(&self) -> Option<&ReleasedLease> {
+        if let Selection::Released(released) = self.selection() { Some(released) } else { None }
     }
 
     /// Returns the grant if it is a `T`. `expected` describes that type in the error.

@@ -23,10 +23,12 @@ mod completion_queue;
 mod error;
 mod features;
 mod handle;
+mod id_table;
 mod lease;
 pub mod message;
 mod operation;
 mod payload;
+mod released_lease;
 mod subscription;
 mod values;
 #[cfg(feature = "native")]
@@ -38,9 +40,11 @@ pub use completion_queue::CompletionQueue;
 pub use error::error_json;
 pub use features::{LockCall, ReleaseStatus, visit_messages};
 pub use handle::Handle;
+pub use id_table::IdTable;
 pub use lease::LeaseHandle;
 #[cfg(feature = "native")]
 pub use leasehold::internal::stop_renewing;
+pub use leasehold::raw::runtime::WriteBatch;
 pub use leasehold::{Error, ErrorKind};
 #[cfg(feature = "native")]
 pub use leasehold::{release_all, shutdown};

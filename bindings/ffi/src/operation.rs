@@ -2,17 +2,20 @@
 //!
 //! A future that returns a lease loses it if a language is cancelled between completion and
 //! delivery. An [`Operation`] instead owns its result until the language takes it.
+//!
+//! An operation has no task while it waits. Each wake-up spawns one that polls it once. That usually
+//! happens on the I/O thread, whereas a task that the caller spawned would have to wake that thread.
 
-use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
 use leasehold::internal::Scope;
-use leasehold::raw::sys::fork::ForkLocal;
+use leasehold::raw::sys::fork::{self, ForkLocal};
 use leasehold::{Error, ErrorKind, Result};
 
 use crate::error::inherited;
@@ -58,11 +61,13 @@ pub struct Operation {
     cancellable: bool,
 }
 
-#[derive(Default)]
 struct Shared {
-    /// The future and the waker of its task. It is here instead of in the task, so that a
-    /// cancellation can drop it before it returns. Locked before `state`.
-    work: Mutex<Option<(BoxFuture<'static, Result<Output>>, Waker)>>,
+    /// The future, until it has finished or a cancellation has dropped it. Locked before `state`.
+    work: Mutex<Option<BoxFuture<'static, Result<Output>>>>,
+    /// Whether a task is about to poll the future.
+    is_scheduled: AtomicBool,
+    /// A forked child must not run its parent's futures.
+    generation: u64,
     state: Mutex<State>,
     done: Condvar,
 }
@@ -86,15 +91,18 @@ impl Operation {
         let panicked =
             |_| Err(Error::new(ErrorKind::Internal, "internal error: the call panicked"));
         let work = AssertUnwindSafe(work).catch_unwind().map(move |it| it.unwrap_or_else(panicked));
-        let shared = Arc::<Shared>::default();
-        *lock(&shared.work) = Some((work.boxed(), Waker::noop().clone()));
-        if shared.poll(&mut Context::from_waker(Waker::noop())).is_pending() {
-            let task = Arc::clone(&shared);
-            if let Err(error) =
-                leasehold::internal::spawn(poll_fn(move |context| task.poll(context)))
-            {
-                shared.abort(error);
-            }
+        let shared = Arc::new(Shared {
+            work: Mutex::new(Some(work.boxed())),
+            is_scheduled: AtomicBool::new(false),
+            generation: fork::generation(),
+            state: Mutex::default(),
+            done: Condvar::new(),
+        });
+        // A wake-up cannot report that there is no runtime.
+        if shared.poll().is_pending()
+            && let Err(error) = leasehold::raw::default_env()
+        {
+            shared.abort(error);
         }
         Self { shared: ForkLocal::new(shared), cancellable }
     }
@@ -192,12 +200,23 @@ impl Drop for Operation {
     }
 }
 
+impl Wake for Shared {
+    fn wake(self: Arc<Self>) {
+        if self.generation == fork::generation() && !self.is_scheduled.swap(true, Ordering::AcqRel)
+        {
+            let _ = leasehold::internal::spawn(async move { _ = self.poll() });
+        }
+    }
+}
+
 impl Shared {
-    fn poll(&self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll(self: &Arc<Self>) -> Poll<()> {
         let mut work = lock(&self.work);
-        let Some((future, waker)) = &mut *work else { return Poll::Ready(()) };
-        waker.clone_from(context.waker());
-        let result = std::task::ready!(future.as_mut().poll(context));
+        let Some(future) = &mut *work else { return Poll::Ready(()) };
+        // Cleared first, so that a wake-up during the poll leads to another.
+        self.is_scheduled.swap(false, Ordering::AcqRel);
+        let waker = Waker::from(Arc::clone(self));
+        let result = std::task::ready!(future.as_mut().poll(&mut Context::from_waker(&waker)));
         *work = None;
         self.complete(result);
         Poll::Ready(())
@@ -206,9 +225,8 @@ impl Shared {
     /// Drops an unfinished future, which enqueues the release of whatever it has acquired.
     fn abort(&self, error: Error) {
         let mut work = lock(&self.work);
-        if let Some((future, task)) = work.take() {
+        if let Some(future) = work.take() {
             drop(future);
-            task.wake();
             self.complete(Err(error));
         }
     }

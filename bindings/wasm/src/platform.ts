@@ -76,6 +76,9 @@ export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => nextTask(resolve));
 }
 
+/** Only a transport decides how its commands are written. */
+export function shareWrites(): void {}
+
 export function createKeepAlive(): { ref(): void; unref(): void } {
   let timer: number | undefined;
   return {

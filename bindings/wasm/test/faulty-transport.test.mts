@@ -23,12 +23,12 @@ const FAULTS: Record<string, [code: string, send: Send]> = {
   hangs: ["STORE_UNAVAILABLE", () => new Promise(() => {})],
   "returns nothing": ["STORE_UNAVAILABLE", () => undefined],
   "returns too few replies": ["STORE_UNAVAILABLE", async () => []],
-  "returns too many replies": ["STORE_UNAVAILABLE", async () => Array(9).fill([["granted", 1]])],
+  "returns too many replies": ["STORE_UNAVAILABLE", async () => Array(9).fill(1)],
   "returns an object": ["STORE_UNAVAILABLE", replyWith({ granted: true })],
   "returns true": ["STORE_UNAVAILABLE", replyWith(true)],
   "returns a cyclic array": ["STORE_UNAVAILABLE", replyWith(cyclic)],
-  "returns a fractional token": ["STORE_UNAVAILABLE", replyWith([["granted", 1.5]])],
-  "returns a negative token": ["STORE_FAILED", replyWith([["granted", -1]])],
+  "returns a fractional token": ["STORE_UNAVAILABLE", replyWith(1.5)],
+  "returns a negative token": ["STORE_FAILED", replyWith(-1)],
   "returns OK": ["STORE_FAILED", replyWith("OK")],
   "returns 1": ["STORE_FAILED", replyWith(1)],
   "returns null": ["STORE_FAILED", replyWith(null)],
@@ -75,7 +75,7 @@ describe("a transport that", { concurrency: true }, () => {
       (real: Send): Send =>
       async (commands, signal) => {
         const replies = await real(commands, signal);
-        if (!String(replies).includes("granted")) {
+        if (typeof replies[0] !== "number") {
           return replies;
         }
         hung = signal;

@@ -113,8 +113,9 @@ impl LostReason {
 
 /// The properties of a single lease that have no getter.
 #[apply(record)]
+#[derive(serde::Deserialize)]
 #[schemars(extend("internal" = true))]
-struct LeaseDetails {
+pub(crate) struct LeaseDetails {
     mode: LockMode,
     /// For a read lease, at least the previous writer's fencing token, and below the next one's.
     epoch: Option<u64>,
@@ -122,6 +123,17 @@ struct LeaseDetails {
     owner: Option<String>,
     /// Whether the lease was granted without the store.
     degraded: bool,
+}
+
+impl LeaseDetails {
+    pub(crate) fn of(lease: &Lease) -> Self {
+        Self {
+            mode: lease.mode().into(),
+            epoch: lease.epoch(),
+            owner: lease.owner().map(|owner| format!("{:032x}", owner.id())),
+            degraded: lease.is_degraded(),
+        }
+    }
 }
 
 /// Describes a single lease.
@@ -132,12 +144,11 @@ impl Request for DescribeLease {
     type Response = LeaseDetails;
 
     async fn run(self, handle: Handle) -> Result<LeaseDetails> {
-        let lease = handle.get::<LeaseHandle>()?.single()?;
-        let owner = lease.owner().map(|owner| format!("{:032x}", owner.id()));
-        let mode = lease.mode().into();
-        let epoch = lease.epoch();
-        let degraded = lease.is_degraded();
-        Ok(LeaseDetails { mode, epoch, owner, degraded })
+        let lease = handle.get::<LeaseHandle>()?;
+        match lease.released() {
+            Some(released) => Ok(released.details.clone()),
+            None => lease.single().map(LeaseDetails::of),
+        }
     }
 }
 

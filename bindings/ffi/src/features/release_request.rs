@@ -153,12 +153,18 @@ impl Topic for ReleaseRequests {
 
     fn subscribe(self, handle: &Handle) -> Result<impl EventSource<ReleaseRequest> + use<>> {
         let lease = handle.get::<LeaseHandle>()?;
-        lease.single().map(|_| lease.clone())
+        if lease.released().is_none() {
+            lease.single()?;
+        }
+        Ok(lease.clone())
     }
 }
 
 impl EventSource<ReleaseRequest> for LeaseHandle {
     async fn next(&mut self) -> Result<Option<ReleaseRequest>> {
+        if self.released().is_some() {
+            return Ok(None);
+        }
         Ok(self.single()?.release_requests().await?.map(|request| ReleaseRequest {
             requester: (&request.requester).into(),
             reason: request.reason,
