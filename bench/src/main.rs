@@ -55,20 +55,35 @@ enum Table {
 }
 
 /// A language, the function that starts its worker, and the implementations that it compares.
+/// `NAME+SETTING` is another setting of `NAME`, whose row has the best figure of its settings.
 type Group = (&'static str, fn() -> Result<Runner>, &'static [&'static str]);
 
 const LOCKS: &[Group] = &[
     ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
     ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
     ("Python asyncio", || Worker::python("asyncio"), &["leasehold", "redis-py"]),
-    ("Node", Worker::node, &["leasehold", "redis-semaphore"]),
+    (
+        "Node",
+        Worker::node,
+        &[
+            "leasehold",
+            "redis-semaphore",
+            "redis-semaphore+pipelining",
+            "redlock",
+            "redlock+pipelining",
+        ],
+    ),
     ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
     ("Swift", Worker::swift, &["leasehold"]),
     ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
 ];
 const LIMITERS: &[Group] = &[
     ("Python threads", || Worker::python("threads"), &["leasehold-limiter", "limits"]),
-    ("Node", Worker::node, &["leasehold-limiter", "rate-limiter-flexible"]),
+    (
+        "Node",
+        Worker::node,
+        &["leasehold-limiter", "rate-limiter-flexible", "rate-limiter-flexible+pipelining"],
+    ),
 ];
 
 /// One measurement: `tasks` concurrent loops, each on a lock of its own.
@@ -118,26 +133,40 @@ fn main() -> Result<()> {
     let selected = |table: &&Table| arguments.tables.is_empty() || arguments.tables.contains(table);
     Table::value_variants().iter().filter(selected).try_for_each(|table| match table {
         Table::Metrics => metrics::report(&redis.loopback, &arguments),
-        Table::Languages => compare("cycles", LOCKS, &redis, &arguments),
-        Table::Limiters => compare("decisions", LIMITERS, &redis, &arguments),
+        Table::Languages => compare("cycles", LOCKS, &redis, &server, &arguments),
+        Table::Limiters => compare("decisions", LIMITERS, &redis, &server, &arguments),
         Table::Stores => stores::compare(delay, &arguments),
         Table::Contention => contention::report(&arguments),
     })
 }
 
-fn compare(unit: &str, groups: &[Group], redis: &Target, arguments: &Arguments) -> Result<()> {
-    println!("| {unit} per second | | {COLUMNS} |\n|---|---|--:|--:|--:|--:|");
+fn compare(
+    unit: &str,
+    groups: &[Group],
+    redis: &Target,
+    server: &RedisServer,
+    arguments: &Arguments,
+) -> Result<()> {
+    println!("| {unit} per second | | {COLUMNS} | server µs each |\n|---|---|--:|--:|--:|--:|--:|");
     for &(label, start, implementations) in groups {
         let Ok(mut run) = start().inspect_err(|error| eprintln!("skipped {label}: {error}")) else {
             continue;
         };
-        let rows = measure_rows(&mut run, implementations, redis, arguments)?;
-        for (cells, implementation) in rows.into_iter().zip(implementations) {
-            println!("| {label} | {implementation} | {cells} |");
+        let cpu_time = || cpu_time(server);
+        for row in measure_rows(&mut run, implementations, redis, &cpu_time, arguments)? {
+            println!("| {label} | {} | {} | {:.0} |", row.name, row.rates(), row.server_micros());
         }
     }
     println!();
     Ok(())
+}
+
+/// Returns the seconds of CPU time that Redis has used.
+fn cpu_time(server: &RedisServer) -> f64 {
+    let info = server.admin(&["INFO", "cpu"]).text();
+    let fields = info.lines().filter_map(|line| line.split_once(':'));
+    let own = fields.filter(|(name, _)| ["used_cpu_sys", "used_cpu_user"].contains(name));
+    own.filter_map(|(_, seconds)| seconds.parse::<f64>().ok()).sum()
 }
 
 /// Returns the one-way delay that gives [`ROUND_TRIP`], together with the proxy's own overhead.
@@ -151,27 +180,74 @@ fn calibrate(redis: SocketAddr) -> Result<Duration> {
     Ok(delay)
 }
 
-/// Returns the cells of a row for each implementation. They alternate within each round, because the speed of a
-/// machine drifts. An extra first round warms up connections and JIT compilers.
-fn measure_rows(
-    run: &mut Runner,
-    implementations: &[&str],
-    target: &Target,
-    arguments: &Arguments,
-) -> Result<Vec<String>> {
-    let duration = Duration::from_millis(arguments.millis);
-    let mut rows = vec![<[Vec<f64>; 4]>::default(); implementations.len()];
-    for round in 0..=arguments.rounds {
-        let duration = if round == 0 { 3 * duration } else { duration };
-        for (column, (url, tasks)) in target.columns().into_iter().enumerate() {
-            for (row, implementation) in rows.iter_mut().zip(implementations) {
-                let rate = run(&Job { implementation, url, tasks, duration })?;
-                row[column].extend((round > 0).then_some(rate));
+/// The medians of one implementation, for each column.
+struct Row<'a> {
+    name: &'a str,
+    cells: [Cell; 4],
+}
+
+#[derive(Clone, Copy)]
+struct Cell {
+    rate: f64,
+    /// The server's CPU time per cycle.
+    server_micros: f64,
+}
+
+impl Row<'_> {
+    fn rates(&self) -> String {
+        self.cells.map(|cell| format!("{:.0}", cell.rate)).join(" | ")
+    }
+
+    /// Returns the figure for 64 tasks behind the proxy.
+    fn server_micros(&self) -> f64 {
+        self.cells[1].server_micros
+    }
+
+    /// Takes the cells in which another setting of the same library is faster.
+    fn improve(&mut self, setting: &Self) {
+        for (cell, other) in self.cells.iter_mut().zip(setting.cells) {
+            if other.rate > cell.rate {
+                *cell = other;
             }
         }
     }
-    let cells = |row: [Vec<f64>; 4]| row.map(|rates| format!("{:.0}", median(rates))).join(" | ");
-    Ok(rows.into_iter().map(cells).collect())
+}
+
+/// Returns a row for each library. The implementations alternate within each round, because the speed of a
+/// machine drifts. An extra first round warms up connections and JIT compilers.
+fn measure_rows<'a>(
+    run: &mut Runner,
+    implementations: &[&'a str],
+    target: &Target,
+    cpu_time: &dyn Fn() -> f64,
+    arguments: &Arguments,
+) -> Result<Vec<Row<'a>>> {
+    let duration = Duration::from_millis(arguments.millis);
+    let mut samples = vec![<[Vec<Cell>; 4]>::default(); implementations.len()];
+    for round in 0..=arguments.rounds {
+        let duration = if round == 0 { 3 * duration } else { duration };
+        for (column, (url, tasks)) in target.columns().into_iter().enumerate() {
+            for (row, implementation) in samples.iter_mut().zip(implementations) {
+                let before = cpu_time();
+                let rate = run(&Job { implementation, url, tasks, duration })?;
+                let server_micros = 1e6 * (cpu_time() - before) / (rate * duration.as_secs_f64());
+                row[column].extend((round > 0).then_some(Cell { rate, server_micros }));
+            }
+        }
+    }
+    let medians = |cells: Vec<Cell>| Cell {
+        rate: median(cells.iter().map(|cell| cell.rate).collect()),
+        server_micros: median(cells.iter().map(|cell| cell.server_micros).collect()),
+    };
+    let mut rows: Vec<Row<'_>> = Vec::new();
+    for (name, cells) in implementations.iter().zip(samples) {
+        let row = Row { name, cells: cells.map(medians) };
+        match rows.last_mut().filter(|_| name.contains('+')) {
+            Some(library) => library.improve(&row),
+            None => rows.push(row),
+        }
+    }
+    Ok(rows)
 }
 
 fn median(mut values: Vec<f64>) -> f64 {

@@ -56,12 +56,12 @@ fn print_rows(
     arguments: &Arguments,
 ) -> Result<()> {
     let (mut run, implementations) = (rust::runner()?, ["leasehold", raw]);
-    let rows = measure_rows(&mut run, &implementations, &target, arguments)?;
-    for (cells, implementation) in rows.into_iter().zip(implementations) {
+    for row in measure_rows(&mut run, &implementations, &target, &|| 0.0, arguments)? {
+        let implementation = row.name;
         let duration = Duration::from_secs(1);
         let rate = run(&Job { implementation, url: &slow.delayed, tasks: 1, duration })?;
         let round_trips = 1.0 / (rate * 2.0 * SLOW_DELAY.as_secs_f64());
-        println!("| {label} | {implementation} | {cells} | {round_trips:.0} |");
+        println!("| {label} | {implementation} | {} | {round_trips:.0} |", row.rates());
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ import { connect } from "../../examples/connect.mjs";
 const require = createRequire(new URL("../../.cache/peers/node/package.json", import.meta.url));
 const { Redis } = require("ioredis");
 const { Mutex } = require("redis-semaphore");
+const { default: Redlock } = require("redlock");
 const { RateLimiterRedis } = require("rate-limiter-flexible");
 
 const TTL = 30_000;
@@ -20,21 +21,25 @@ const IMPLEMENTATIONS = {
     const client = await connect(url, process.argv[2] === "--wasm");
     return async (name) => (await client.acquire(name, { ttl: TTL })).release();
   },
-  "redis-semaphore"(url, tasks) {
-    // Pipelining is its fastest setting for concurrent tasks, and delays a single task.
-    const redis = new Redis(url, { enableAutoPipelining: tasks > 1 });
+  "redis-semaphore"(url, enableAutoPipelining) {
+    const redis = new Redis(url, { enableAutoPipelining });
     return async (name) => {
       const mutex = new Mutex(redis, name, { lockTimeout: TTL });
       await mutex.acquire();
       await mutex.release();
     };
   },
+  redlock(url, enableAutoPipelining) {
+    const redlock = new Redlock([new Redis(url, { enableAutoPipelining })]);
+    // Only `using` renews the lock, as the other libraries do.
+    return (name) => redlock.using([name], TTL, () => {});
+  },
   async "leasehold-limiter"(url) {
     const [client, limiters] = [await connect(url, false), {}];
     return (name) => (limiters[name] ??= client.rateLimiter(name, LIMIT, "1s")).tryAcquire();
   },
-  "rate-limiter-flexible"(url, tasks) {
-    const storeClient = new Redis(url, { enableAutoPipelining: tasks > 1 });
+  "rate-limiter-flexible"(url, enableAutoPipelining) {
+    const storeClient = new Redis(url, { enableAutoPipelining });
     const limiter = new RateLimiterRedis({ storeClient, points: LIMIT, duration: 1 });
     return (name) => limiter.consume(name);
   },
@@ -44,10 +49,9 @@ const connected = {};
 console.log("ready");
 for await (const line of createInterface(process.stdin)) {
   const [implementation, url, tasks, millis] = line.split(" ");
-  const cycle = (connected[[implementation, url, tasks]] ??= await IMPLEMENTATIONS[implementation](
-    url,
-    Number(tasks),
-  ));
+  const [library, setting] = implementation.split("+");
+  const open = () => IMPLEMENTATIONS[library](url, setting === "pipelining");
+  const cycle = (connected[[implementation, url]] ??= await open());
   const start = performance.now();
   let cycles = 0;
   const loop = async (_, index) => {
