@@ -75,7 +75,7 @@ describe("a transport that", { concurrency: true }, () => {
       (real: Send): Send =>
       async (commands, signal) => {
         const replies = await real(commands, signal);
-        if (typeof replies[0] !== "number") {
+        if (!Array.isArray(replies) || typeof replies[0] !== "number") {
           return replies;
         }
         hung = signal;
