@@ -96,10 +96,13 @@ impl Writer {
         let mut commands = std::mem::take(&mut first.commands);
         others.iter_mut().for_each(|request| commands.append(&mut request.commands));
         let can_merge = first.is_mergeable && commands.len() > 1;
-        let must_probe = can_merge && !self.probe.allows_merging();
+        let must_probe = can_merge && !self.probe.allows_merging(self.endpoint.env.now());
         let replies = if can_merge && !must_probe {
             let (pipeline, counts) = merge::merge(commands);
-            send_pipeline(&self.redis, &pipeline).await.map(|all| merge::split(all, &counts))
+            let replies = send_pipeline(&self.redis, &pipeline).await;
+            let merged = replies.iter().flatten().zip(&counts).filter(|(_, count)| **count > 1);
+            merged.for_each(|(reply, _)| self.probe.on_merged_reply(&self.endpoint, reply));
+            replies.map(|all| merge::split(all, &counts))
         } else {
             send_pipeline(&self.redis, &pipeline_of(commands)).await
         };

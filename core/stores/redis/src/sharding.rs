@@ -3,10 +3,13 @@
 //! A sharding proxy runs a script on the shard of its first key. A merged call would write the other locks
 //! to the wrong shard, where they exclude no other client. Most proxies lack RESP3, but nothing in a
 //! handshake proves that there is none. The probe therefore tests the property itself: it writes one key,
-//! and reads it from scripts whose first keys are spread over the shards.
+//! and reads it from scripts whose first keys are spread over the shards. A proxy that routes by
+//! prefix would pass that, but cannot route a script without keys, so the probe has one of those too.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
+use leasehold_engine::raw::BootTime;
 use leasehold_engine::raw::sys::lock;
 use redis::aio::MultiplexedConnection;
 use redis::{Pipeline, Value};
@@ -19,9 +22,12 @@ use super::keys::INTERNAL;
 /// Two equal shards pass the probe with a probability of one in 2^ROUTES.
 const ROUTES: usize = 32;
 const READ_SECOND_KEY: &str = "return redis.call('GET', KEYS[2])";
+const READ_WITHOUT_KEY: &str = "return 'probe'";
 const VALUE: &str = "probe";
 /// The key outlives the probe only if the connection fails.
 const KEY_TTL_MS: u64 = 1000;
+/// How long a passed probe counts. A proxy can get a second shard while the connection stays open.
+const VALIDITY: Duration = Duration::from_secs(10);
 
 /// What one connection knows about its server.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +35,9 @@ enum Knowledge {
     Unknown,
     Probing,
     /// A script reaches all keys.
-    OneShard,
+    OneShard {
+        until: BootTime,
+    },
     /// The server is sharded, or does not permit the probe.
     Unproven,
 }
@@ -47,8 +55,23 @@ impl ShardingProbe {
         Self { key: format!("{channel}:probe"), knowledge: Mutex::new(Knowledge::Unknown) }
     }
 
-    pub(super) fn allows_merging(&self) -> bool {
-        *lock(&self.knowledge) == Knowledge::OneShard
+    pub(super) fn allows_merging(&self, now: BootTime) -> bool {
+        let mut knowledge = lock(&self.knowledge);
+        if matches!(*knowledge, Knowledge::OneShard { until } if until <= now) {
+            *knowledge = Knowledge::Unknown;
+        }
+        matches!(*knowledge, Knowledge::OneShard { .. })
+    }
+
+    /// Ends merging if the server has rejected a merged call because of its keys. Each of its calls had to
+    /// be repeated, behind later ones.
+    pub(super) fn on_merged_reply(&self, endpoint: &Endpoint, reply: &Value) {
+        if matches!(Failure::of(reply), Some(Failure::Cluster | Failure::Permission))
+            && std::mem::replace(&mut *lock(&self.knowledge), Knowledge::Unproven)
+                != Knowledge::Unproven
+        {
+            log_rejection(endpoint);
+        }
     }
 
     /// Sends the probe, unless it is in flight or has a result.
@@ -71,6 +94,7 @@ impl ShardingProbe {
             let first_key = format!("{prefix}{INTERNAL}{route}}}:probe");
             pipeline.cmd("EVAL").arg((READ_SECOND_KEY, 2, first_key, &self.key));
         }
+        pipeline.cmd("EVAL").arg((READ_WITHOUT_KEY, 0));
         pipeline.cmd("DEL").arg(&self.key);
         pipeline
     }
@@ -78,8 +102,8 @@ impl ShardingProbe {
 
 fn conclude(endpoint: &Endpoint, replies: &[Value]) -> Knowledge {
     let found = replies.iter().filter(|reply| text(reply) == Some(VALUE)).count();
-    if found == ROUTES {
-        return Knowledge::OneShard;
+    if found == ROUTES + 1 {
+        return Knowledge::OneShard { until: endpoint.env.now() + VALIDITY };
     }
     // The key was deleted as planned, so it has not expired during a pause of the server.
     let has_lasted = replies.last() == Some(&Value::Int(1));
@@ -92,9 +116,14 @@ fn conclude(endpoint: &Endpoint, replies: &[Value]) -> Knowledge {
         None => endpoint.env.log(move || {
             tracing::warn!(%url, "the server is a sharding proxy, behind which multi-locks are unsafe: add protocol=2 to the URL");
         }),
-        Some(_) => endpoint.env.log(move || {
-            tracing::info!(%url, "the server rejects scripts with the keys of several locks; calls are not merged");
-        }),
+        Some(_) => log_rejection(endpoint),
     }
     Knowledge::Unproven
+}
+
+fn log_rejection(endpoint: &Endpoint) {
+    let url = endpoint.config.redacted_url.clone();
+    endpoint.env.log(move || {
+        tracing::info!(%url, "the server rejects scripts with the keys of several locks; calls are not merged");
+    });
 }

@@ -19,6 +19,7 @@ use crate::support::{acquire, connect, eventually, is_busy};
 const CASES: &[Case<fn() -> Outcome>] = cases![
     denied_key_fails_only_its_lock,
     sharding_proxy_with_resp3_gets_single_calls,
+    proxy_that_routes_by_prefix_gets_single_calls,
     crossslot_turns_merging_off,
 ];
 const VERSION_CASES: &[super::VersionCase] =
@@ -38,7 +39,9 @@ pub(super) fn tests() -> Vec<Test> {
 /// Tries all `names` at once. A busy lock gives `None`.
 fn try_together(client: &Client, names: &[impl AsRef<str>]) -> Vec<Result<Option<Lease>>> {
     let locks: Vec<_> = names.iter().map(|name| client.lock(name.as_ref()).ttl(LONG_TTL)).collect();
-    queued_together(locks.into_iter().map(async |lock| lock.try_acquire().await.map(|lease| lease.ok())))
+    queued_together(
+        locks.into_iter().map(async |lock| lock.try_acquire().await.map(|lease| lease.ok())),
+    )
 }
 
 fn hold_together(client: &Client, names: &[impl AsRef<str>]) -> Vec<Lease> {
@@ -106,6 +109,9 @@ fn denied_key_fails_only_its_lock() -> Outcome {
     let results = try_together(&client, &["job-1", "denied", "job-2"]);
     assert!(matches!(results[..], [Ok(Some(_)), Err(_), Ok(Some(_))]), "{results:?}");
     assert!(results[1].as_ref().is_err_and(|error| error.message().contains("NOPERM")));
+    server.reset_stats();
+    let _leases = hold_together(&client, &["job-3", "job-4"]);
+    assert_eq!(server.commandstats()["evalsha"].0, 2, "later calls are not merged");
     Ok(())
 }
 
@@ -129,34 +135,49 @@ fn twemproxy_gets_single_calls() -> Outcome {
 
 fn sharding_proxy_with_resp3_gets_single_calls() -> Outcome {
     let shards = [RedisServer::start(&setup())?, RedisServer::start(&setup())?];
-    assert_excludes_single_callers(&start_proxy(&shards, false));
+    assert_excludes_single_callers(&start_proxy(&shards, Routing::Hash));
     assert!(shards.iter().all(|shard| shard.commandstats().contains_key("evalsha")));
+    Ok(())
+}
+
+fn proxy_that_routes_by_prefix_gets_single_calls() -> Outcome {
+    let shards = [RedisServer::start(&setup())?, RedisServer::start(&setup())?];
+    assert_excludes_single_callers(&start_proxy(&shards, Routing::Prefix));
     Ok(())
 }
 
 fn crossslot_turns_merging_off() -> Outcome {
     let shards = [RedisServer::start(&setup())?];
-    assert_excludes_single_callers(&start_proxy(&shards, true));
+    assert_excludes_single_callers(&start_proxy(&shards, Routing::OneSlot));
     Ok(())
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Routing {
+    Hash,
+    /// Keys that start with `job-1` have the second shard.
+    Prefix,
+    /// A script may have only one lock's keys.
+    OneSlot,
+}
+
 /// Starts a proxy that speaks RESP3, unlike twemproxy, and returns its URL. It sends
-/// each command to the shard of its first key. With `checks_slots`, a script may have only one lock's keys.
+/// each command to the shard of its first key.
 #[allow(clippy::disallowed_methods, reason = "the threads end with the test's process")]
-fn start_proxy(shards: &[RedisServer], checks_slots: bool) -> String {
+fn start_proxy(shards: &[RedisServer], routing: Routing) -> String {
     let shards: Vec<_> = shards.iter().map(RedisServer::address).collect();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("redis://{}", listener.local_addr().expect("an address"));
     std::thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let shards = shards.clone();
-            std::thread::spawn(move || serve(&client, &shards, checks_slots));
+            std::thread::spawn(move || serve(&client, &shards, routing));
         }
     });
     url
 }
 
-fn serve(mut client: &TcpStream, shards: &[SocketAddr], checks_slots: bool) -> io::Result<()> {
+fn serve(mut client: &TcpStream, shards: &[SocketAddr], routing: Routing) -> io::Result<()> {
     let shards: Vec<_> = shards.iter().map(TcpStream::connect).collect::<io::Result<_>>()?;
     client.set_nodelay(true)?;
     let mut input = Vec::new();
@@ -170,12 +191,19 @@ fn serve(mut client: &TcpStream, shards: &[SocketAddr], checks_slots: bool) -> i
             continue;
         };
         let is_script = args[0].starts_with(b"EVAL");
-        if checks_slots && is_script && args[2] != b"6" {
+        if routing == Routing::OneSlot && is_script && args[2] != b"6" {
             client.write_all(b"-CROSSSLOT Keys in request don't hash to the same slot\r\n")?;
             continue;
         }
+        if routing == Routing::Prefix && is_script && args[2] == b"0" {
+            client.write_all(b"-invalid request\r\n")?;
+            continue;
+        }
         let key = args.get(if is_script { 3 } else { 1 }).map_or(&[][..], Vec::as_slice);
-        let hash: usize = key.iter().map(|byte| usize::from(*byte)).sum();
+        let hash: usize = match routing {
+            Routing::Prefix => key.starts_with(b"job-1").into(),
+            _ => key.iter().map(|byte| usize::from(*byte)).sum(),
+        };
         // The handshake's commands stay together.
         let has_key = is_script || args[0] == b"SET" || args[0] == b"DEL";
         let mut shard = &shards[if has_key { hash % shards.len() } else { 0 }];
