@@ -76,6 +76,9 @@ Stores:
   postgres://user@h/db  PostgreSQL; mysql:// for MySQL and MariaDB
   etcd://h1,h2,h3       an etcd cluster (requires the build feature `etcd`)
   zookeeper://h1,h2,h3  a ZooKeeper ensemble
+  kubernetes://NS       Leases in a namespace; outside a pod, add ?context=NAME
+  s3://bucket/prefix    S3; for a compatible server, add ?endpoint=http://host:9000
+  dynamodb://table      DynamoDB; add ?region=NAME
 
 Exit status (run and elect return their program's):
   0   success

@@ -46,8 +46,11 @@
 //! | `mysql://user@host/database` | the clients of MySQL or MariaDB | `mysql` |
 //! | `zookeeper://a,b,c/path` | the clients of ZooKeeper | `zookeeper` |
 //! | `etcd://a,b,c` | the clients of etcd | `etcd` |
+//! | `kubernetes://namespace` | the clients of a Kubernetes cluster | `kubernetes` |
+//! | `s3://bucket/prefix` | the clients of S3 or a compatible server | `s3` |
+//! | `dynamodb://table?region=name` | the clients of DynamoDB | `dynamodb` |
 //!
-//! These features are on by default, except for `etcd`, whose build needs `protoc`. So are `recipes`,
+//! These features are on by default, except for the last four; `etcd` needs `protoc`. So are `recipes`,
 //! `manager` and `prometheus`. The features `opentelemetry` and `zookeeper-tls` are off. To compile
 //! only the locks and one store:
 //!

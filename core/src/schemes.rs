@@ -37,6 +37,12 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
         "postgres" => StoreUrl::new(store, leasehold_sql::SqlUrl::parse(text)?),
         #[cfg(feature = "mysql")]
         "mysql" => StoreUrl::new(store, leasehold_sql::SqlUrl::parse(text)?),
+        #[cfg(feature = "kubernetes")]
+        "kubernetes" => StoreUrl::new(store, leasehold_kubernetes::KubernetesUrl::parse(text)?),
+        #[cfg(feature = "s3")]
+        "s3" => StoreUrl::new(store, leasehold_aws::S3Url::parse(text)?),
+        #[cfg(feature = "dynamodb")]
+        "dynamodb" => StoreUrl::new(store, leasehold_aws::DynamoDbUrl::parse(text)?),
         _ => StoreUrl::new(store, NotBuilt::parse(text, store)?),
     })
 }
@@ -194,6 +200,10 @@ mod tests {
                 format!("etcd://canary:1,{password}@host,other:bad"),
                 format!("zookeeper://canary:{password}@host,other/locks"),
                 format!("postgres://canary:{password}@host/db"),
+                format!("s3://canary:{password}@bucket/locks"),
+                format!("dynamodb://canary:{password}@table?region=r"),
+                format!("kubernetes://canary:{password}@default"),
+                format!("s3://bucket?endpoint=http://canary:{password}%40host"),
                 format!("mysql://canary@host/db?password={password}"),
                 format!("jdbc:postgresql://canary:{password}@host/db"),
                 format!("jdbc:mysql://host/db?user=canary&password={password}"),

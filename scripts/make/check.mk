@@ -34,7 +34,7 @@ public-api: docs-rust ## Update core/public-api.txt
 clippy_each = for feature in $2; do \
   cargo clippy -p $1 --no-default-features --features "$$feature" -- -D warnings; done
 
-STORE_FEATURES := sqlite redis postgres mysql etcd zookeeper
+STORE_FEATURES := sqlite redis postgres mysql etcd zookeeper kubernetes s3 dynamodb
 check-features: preflight-check $(VENV)/ready ## Run Clippy on the README's example with each store alone, and on the basic build
 	@$(SUITE) run features -- bash -exc '$(call clippy_each,leasehold-one-store,$(addprefix leasehold/,$(STORE_FEATURES))); \
 	  cargo clippy $(BASIC_WORKSPACE) $(CLIPPY_TARGETS) -- -D warnings'

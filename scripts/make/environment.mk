@@ -58,7 +58,8 @@ FEATURES := --features etcd
 WORKSPACE := --workspace $(FEATURES)
 # The basic build has only memory, SQLite and Redis, and the command lacks `serve` and `top`.
 BASIC_WORKSPACE := --workspace --no-default-features \
-  $(addprefix --exclude leasehold-,sql etcd zookeeper bench fuzz uniffi bindgen wasm wasm-bindgen testkit-peer one-store)
+  $(addprefix --exclude leasehold-,sql etcd zookeeper record http kubernetes aws) \
+  $(addprefix --exclude leasehold-,bench fuzz uniffi bindgen wasm wasm-bindgen testkit-peer one-store)
 
 # `make demo` and the tier `basic` share the basic build. Together with any other goal, or with
 # TEST_BUILD=full, they use the full one, so that nothing is compiled twice.

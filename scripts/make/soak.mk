@@ -5,7 +5,7 @@ soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
 
 soak-features: preflight-check $(VENV)/ready ## Run Clippy with each Cargo feature alone that is not a store
 	$(call clippy_each,leasehold,native redis-transport recipes manager prometheus opentelemetry)
-	$(call clippy_each,leasehold-cli,serve top sql zookeeper)
+	$(call clippy_each,leasehold-cli,serve top sql zookeeper kubernetes s3 dynamodb)
 
 soak-rust: rest-set-up ## Run the Rust tests, except the model tests, with full matrices and iteration counts
 	cargo build --release $(WORKSPACE) --bins --examples

@@ -62,7 +62,8 @@ languages-suite:
 fetch-swift:
 	@$(TOOLCHAIN) swift || true
 
-SERVERS := valkey redis6 redis8 valkey9 twemproxy zookeeper postgresql pgbouncer mariadb mysql etcd
+SERVERS := valkey redis6 redis8 valkey9 twemproxy zookeeper postgresql pgbouncer mariadb mysql etcd \
+  kubernetes minio seaweedfs dynalite
 .PHONY: servers peers
 servers: $(addprefix server-,$(SERVERS)) ## Download the servers that `make test` does not need
 server-%:

@@ -23,6 +23,12 @@ def test_one_store_brings_no_other_driver_and_no_optional_library() -> None:
     assert found & {"croner", "jiff", "lru", "prometheus-client", "toml"} == set()
 
 
+def test_record_protocol_does_no_io_and_its_stores_are_separate() -> None:
+    assert dependencies("leasehold-record") & {"hyper", "leasehold-net", "mio"} == set()
+    found = dependencies("leasehold", "--no-default-features", "--features=kubernetes")
+    assert found & (DRIVERS | {"reqsign-core"}) == set()
+
+
 def test_stores_do_not_use_the_internal_module() -> None:
     sources = list((ROOT / "core/stores").rglob("*.rs"))
     assert sources

@@ -41,6 +41,8 @@ pub use virtual_time::VirtualRuntime;
 pub use writer_lock::{WriterLockGuard, pause_between_transactions};
 
 // A development dependency cannot be optional, so tests get these clients from here.
+#[cfg(feature = "records")]
+pub use leasehold_record;
 #[cfg(feature = "sql")]
 pub use {mysql, postgres};
 #[cfg(feature = "zookeeper")]

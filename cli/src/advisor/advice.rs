@@ -8,7 +8,7 @@ use serde::Serialize;
 /// conflicts as comments, and then the configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(crate) struct Advice {
-    /// The store: `sqlite`, `postgres`, `redis` or `etcd`.
+    /// The store: `sqlite`, `postgres`, `redis`, `etcd`, `kubernetes`, `s3` or `dynamodb`.
     pub(super) store: Recommendation,
     /// The lock type: `exclusive`, `rwlock` or `semaphore`.
     pub(super) lock_type: Recommendation,

@@ -1,10 +1,10 @@
 //! Finds requirements that cannot be met together.
 
-use super::plan::{MAX_SHARDS, Plan, Store};
+use super::plan::{MAX_SHARDS, Plan, Store, obstacle};
 use super::{Compliance, Conflict, Consistency, Cost, Criticality, FailureTolerance, Geography};
 
 pub(super) fn find(plan: &Plan<'_>) -> Vec<Conflict> {
-    let found = [latency(plan), cost(plan), rate(plan)];
+    let found = [existing(plan), latency(plan), cost(plan), rate(plan)];
     contradictions(plan).into_iter().chain(found.into_iter().flatten()).collect()
 }
 
@@ -57,6 +57,17 @@ fn contradictions(plan: &Plan<'_>) -> Vec<Conflict> {
         explanation: explanation.to_owned(),
     };
     rules.into_iter().filter(|rule| rule.0).map(conflict).collect()
+}
+
+fn existing(plan: &Plan<'_>) -> Option<Conflict> {
+    let store = Store::Existing(plan.needs.existing?);
+    let (requirement, reason) = obstacle(plan.needs, store)?;
+    let explanation = format!(
+        "The {} store {reason}. The advice is {} instead.",
+        store.name(),
+        plan.store.name()
+    );
+    Some(Conflict { requirements: vec!["existing", requirement], explanation })
 }
 
 fn latency(plan: &Plan<'_>) -> Option<Conflict> {

@@ -10,7 +10,9 @@ mod tests;
 
 use advice::{Advice, Conflict, Recommendation};
 pub(crate) use requirements::Requirements;
-use requirements::{Compliance, Consistency, Cost, Criticality, FailureTolerance, Geography};
+use requirements::{
+    Compliance, Consistency, Cost, Criticality, Existing, FailureTolerance, Geography,
+};
 
 /// Recommends a store, lock type, ttl, deployment, monitoring and security set-up.
 ///

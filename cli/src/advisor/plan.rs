@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::manager::LockType;
 
-use super::{Consistency, Cost, Criticality, FailureTolerance, Geography, Requirements};
+use super::{Consistency, Cost, Criticality, Existing, FailureTolerance, Geography, Requirements};
 
 /// Beyond this, an application should be partitioned instead of its locks.
 pub(super) const MAX_SHARDS: u32 = 32;
@@ -17,6 +17,8 @@ pub(super) enum Store {
     Postgres,
     Redis,
     Etcd,
+    /// A record store.
+    Existing(Existing),
 }
 
 impl Store {
@@ -26,6 +28,9 @@ impl Store {
             Self::Postgres => "postgres",
             Self::Redis => "redis",
             Self::Etcd => "etcd",
+            Self::Existing(Existing::Kubernetes) => "kubernetes",
+            Self::Existing(Existing::S3) => "s3",
+            Self::Existing(Existing::Dynamodb) => "dynamodb",
         }
     }
 
@@ -36,6 +41,9 @@ impl Store {
             Self::Sqlite | Self::Etcd => 2_000,
             Self::Postgres => 3_000,
             Self::Redis => 8_000,
+            // These limit the load on a shared control plane, and the bill.
+            Self::Existing(Existing::Kubernetes | Existing::S3) => 10,
+            Self::Existing(Existing::Dynamodb) => 100,
         }
     }
 
@@ -45,6 +53,8 @@ impl Store {
             Self::Redis => Duration::from_micros(500),
             Self::Sqlite => Duration::from_millis(1),
             Self::Postgres | Self::Etcd => Duration::from_millis(5),
+            Self::Existing(Existing::Kubernetes | Existing::Dynamodb) => Duration::from_millis(50),
+            Self::Existing(Existing::S3) => Duration::from_millis(300),
         }
     }
 }
@@ -73,6 +83,8 @@ impl<'r> Plan<'r> {
             (true, false) if cheap && !fast => Store::Postgres,
             _ => Store::Redis,
         };
+        let existing = needs.existing.map(Store::Existing);
+        let store = existing.filter(|store| obstacle(needs, *store).is_none()).unwrap_or(store);
         let kind = match needs {
             Requirements { holders: 2.., .. } => LockType::Semaphore,
             Requirements { read_mostly: true, .. } => LockType::RwLock,
@@ -88,7 +100,7 @@ impl<'r> Plan<'r> {
     /// Returns the number of servers in each shard.
     pub(super) fn servers(&self) -> u32 {
         match self.store {
-            Store::Sqlite => 0,
+            Store::Sqlite | Store::Existing(_) => 0,
             Store::Etcd if self.needs.failure_tolerance == FailureTolerance::ZeroDowntime => 5,
             Store::Etcd => 3,
             Store::Redis if self.failover => 3,
@@ -146,6 +158,11 @@ impl<'r> Plan<'r> {
         let if_tls = |text| if self.tls { text } else { "" };
         match self.store {
             Store::Sqlite => "sqlite:///var/lib/myapp/locks.db".to_owned(),
+            Store::Existing(Existing::Kubernetes) => {
+                "kubernetes://myapp?context=production".to_owned()
+            }
+            Store::Existing(Existing::S3) => "s3://myapp/locks?region=us-east-1".to_owned(),
+            Store::Existing(Existing::Dynamodb) => "dynamodb://locks?region=us-east-1".to_owned(),
             Store::Postgres => {
                 let tls = if_tls("&sslmode=verify-full");
                 format!("postgres://locks@{name}-postgres/myapp?{PASSWORD}{tls}")
@@ -165,6 +182,30 @@ impl<'r> Plan<'r> {
             }
         }
     }
+}
+
+/// Returns the requirement that a record store cannot meet, and the reason.
+pub(super) fn obstacle(needs: &Requirements, store: Store) -> Option<(&'static str, String)> {
+    let expected = latency(needs, store);
+    let obstacles = [
+        (
+            needs.read_mostly && needs.holders == 1,
+            "read_mostly",
+            "has no read-write locks".to_owned(),
+        ),
+        (needs.holders > 32, "holders", "has semaphores of up to 32 permits".to_owned()),
+        (
+            needs.concurrency > store.rate(),
+            "concurrency",
+            format!("is meant for up to {} acquires per second", store.rate()),
+        ),
+        (
+            needs.latency.is_some_and(|target| target < expected),
+            "latency",
+            format!("needs about {expected:?} for an acquire"),
+        ),
+    ];
+    obstacles.into_iter().find(|it| it.0).map(|(_, requirement, reason)| (requirement, reason))
 }
 
 fn latency(needs: &Requirements, store: Store) -> Duration {

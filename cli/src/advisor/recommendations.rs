@@ -3,7 +3,7 @@
 use leasehold::manager::LockType;
 
 use super::plan::{Plan, Store};
-use super::{Compliance, Consistency, Criticality, Geography, Recommendation};
+use super::{Compliance, Consistency, Criticality, Existing, Geography, Recommendation};
 
 fn because(choice: impl Into<String>, reason: impl Into<String>) -> Recommendation {
     Recommendation { choice: choice.into(), reason: reason.into() }
@@ -23,6 +23,10 @@ pub(super) fn store(plan: &Plan<'_>) -> Recommendation {
         }
         Store::Etcd => {
             "Consistency is strong. A quorum stores every grant, so a failed server loses no lease."
+        }
+        Store::Existing(_) => {
+            "You already use it, and the rate is low. It stores every grant durably, but serves \
+             waiters in no order."
         }
         Store::Redis if plan.needs.geography == Geography::SingleHost => {
             "The rate is too high for SQLite, which has one writer at a time."
@@ -71,6 +75,18 @@ fn servers(plan: &Plan<'_>) -> Recommendation {
             format!("a cluster of {} members", plan.servers()),
             format!("It keeps its quorum after losing {} of them.", plan.servers() / 2),
         ),
+        Store::Existing(Existing::Kubernetes) => because(
+            "a Role with get, create and update for Leases; in a pod, remove context= from the URL",
+            "Each lock is a Lease object in one namespace.",
+        ),
+        Store::Existing(Existing::S3) => because(
+            "one bucket without versioning",
+            "With versioning, each renewal would leave an old version behind.",
+        ),
+        Store::Existing(Existing::Dynamodb) => because(
+            "one table in one region, with a time to live on expires_at",
+            "The replicas of a global table do not exclude each other.",
+        ),
         Store::Redis if plan.failover => because(
             "a primary and two replicas, each with a Sentinel; down-after-milliseconds 5000",
             "A replica takes over within seconds, and another remains to replicate to.",
@@ -111,7 +127,7 @@ pub(super) fn deployment(plan: &Plan<'_>) -> Vec<Recommendation> {
             "A failover is then less likely to lose a lease, at the cost of a round trip.",
         ),
         (
-            plan.failover && needs.geography > Geography::SingleDc,
+            plan.failover && plan.servers() > 0 && needs.geography > Geography::SingleDc,
             "spread the servers over three data centres of one region",
             "A majority then survives the loss of one, and replication stays fast.",
         ),

@@ -40,6 +40,9 @@ pub(crate) struct Requirements {
     /// Most callers only read the protected resource
     #[arg(long)]
     pub(super) read_mostly: bool,
+    /// A service that you already use, and that should hold the locks if it can
+    #[arg(long, value_name = "SERVICE")]
+    pub(super) existing: Option<Existing>,
 }
 
 fn latency() -> impl TypedValueParser<Value = Duration> {
@@ -115,4 +118,15 @@ pub(super) enum Cost {
     Medium,
     /// As many servers as needed
     High,
+}
+
+/// A service that can hold locks without a new server.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub(super) enum Existing {
+    /// A Kubernetes cluster in which all clients run
+    Kubernetes,
+    /// S3, or a compatible server
+    S3,
+    /// DynamoDB
+    Dynamodb,
 }

@@ -82,6 +82,9 @@ fn store_follows_the_requirements() {
         ("consistency=strong failure-tolerance=minimal", "etcd", "main-etcd-3?"),
         ("failure-tolerance=minimal geography=multi-dc", "redis", "rediss+sentinel://"),
         ("failure-tolerance=minimal", "redis", "wait_replicas=1"),
+        ("existing=kubernetes concurrency=5 consistency=strong", "kubernetes", "kubernetes://"),
+        ("existing=s3 concurrency=1 holders=32", "s3", "s3://"),
+        ("existing=dynamodb failure-tolerance=minimal", "dynamodb", "dynamodb://locks?region="),
         ("concurrency=20000", "redis", r#"main = ["shard-1", "shard-2", "shard-3"]"#),
     ] {
         let advice = advise(&parse(words).unwrap());
@@ -117,5 +120,14 @@ fn zeros_are_rejected() {
     for name in ["concurrency", "holders", "latency"] {
         let error = parse(&format!("{name}=0")).unwrap_err();
         assert!(error.to_string().contains(name), "{error}");
+    }
+}
+
+#[test]
+fn existing_service_is_used_only_if_it_meets_the_requirements() {
+    for words in ["concurrency=101", "holders=33", "read-mostly", "latency=10ms"] {
+        let advice = advise(&parse(&format!("existing=dynamodb {words}")).unwrap());
+        assert_eq!(advice.store.choice, "redis", "{words}");
+        assert_eq!(advice.conflicts[0].requirements[0], "existing", "{words}");
     }
 }

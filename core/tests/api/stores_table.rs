@@ -68,6 +68,9 @@ fn documented_capabilities_are_current() {
         ("Redlock", "redlock://a,b,c"),
         ("etcd", "etcd://host"),
         ("ZooKeeper", "zookeeper://host"),
+        ("Kubernetes", "kubernetes://default?context=name"),
+        ("S3", "s3://bucket?endpoint=http://host"),
+        ("DynamoDB", "dynamodb://table?region=name&endpoint=http://host"),
     ];
     let table = [FEATURES, WAITING].map(|columns| table(columns, &stores)).join("\n");
     assert!(include_str!("../../../docs/stores/README.md").contains(&table), "expected:\n{table}");

@@ -41,11 +41,14 @@ pub(crate) fn assert_matches(findings: &[Finding], expected: &[&str]) {
 /// Checks that a host whose clock is an hour ahead finds the skew of an otherwise healthy store.
 #[track_caller]
 pub(crate) fn assert_skew_is_found(url: &str) {
+    assert_matches(&diagnose(&client_with_skewed_clock(url)), &["warning CLOCK_SKEW: s behind"]);
+}
+
+/// Returns a client whose wall clock is an hour ahead.
+pub(crate) fn client_with_skewed_clock(url: &str) -> Client {
     let host = Arc::new(SkewedHost(leasehold::raw::default_env().expect("a runtime")));
     let runtime = Arc::new(Runtime::new(Env::new(host.clone(), host.clone(), host)));
-    let options = ClientOptions::default().runtime(runtime);
-    let client = leasehold::connect_with(url, options).expect("a client");
-    assert_matches(&diagnose(&client), &["warning CLOCK_SKEW: s behind"]);
+    leasehold::connect_with(url, ClientOptions::default().runtime(runtime)).expect("a client")
 }
 
 struct SkewedHost(Env);

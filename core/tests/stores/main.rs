@@ -4,9 +4,15 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+#[cfg(all(feature = "s3", feature = "dynamodb"))]
+mod aws;
 mod doctor;
 #[cfg(feature = "etcd")]
 mod etcd;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
+#[cfg(any(feature = "kubernetes", all(feature = "s3", feature = "dynamodb")))]
+mod records;
 mod redis;
 mod redlock;
 #[cfg(all(feature = "postgres", feature = "mysql"))]
@@ -32,6 +38,10 @@ fn main() -> ExitCode {
         redlock::tests(),
         #[cfg(feature = "zookeeper")]
         zookeeper::tests(),
+        #[cfg(feature = "kubernetes")]
+        kubernetes::tests(),
+        #[cfg(all(feature = "s3", feature = "dynamodb"))]
+        aws::tests(),
     ];
     leasehold_testkit::suite::run(THREADS, suites.into_iter().flatten())
 }

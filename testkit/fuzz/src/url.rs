@@ -15,7 +15,7 @@ pub(super) fn parse(input: &str) -> bool {
     let shown = url.to_string();
     let text = match url.store() {
         // These stores reject a user without a password.
-        "etcd" | "zookeeper" if !shown.contains("password_file=") => {
+        "etcd" | "zookeeper" | "s3" | "dynamodb" if !shown.contains("password_file=") => {
             shown.replacen("://***@", "://u:p@", 1)
         }
         _ => shown.clone(),

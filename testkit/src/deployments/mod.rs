@@ -2,11 +2,17 @@
 //!
 //! To add a store, add a file with a [`Kind`] and a [`Deployment`], and a line to [`ALL`].
 
+#[cfg(feature = "aws")]
+mod aws;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod external;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 mod matrix;
 mod memory;
+#[cfg(feature = "records")]
+mod records;
 mod redis;
 mod redlock;
 #[cfg(feature = "sql")]
@@ -53,6 +59,12 @@ pub const ALL: &[Kind] = &[
     etcd::ETCD,
     #[cfg(feature = "zookeeper")]
     zookeeper::ZOOKEEPER,
+    #[cfg(feature = "kubernetes")]
+    kubernetes::KUBERNETES,
+    #[cfg(feature = "aws")]
+    aws::S3,
+    #[cfg(feature = "aws")]
+    aws::DYNAMODB,
 ];
 
 /// One way to run a store.
@@ -157,6 +169,12 @@ fn extend_parameter(url: &str, parameters: &[&str], suffix: &str) -> String {
 
 fn isolate_by_prefix(url: &str, namespace: &str) -> String {
     extend_parameter(url, &["prefix", "keyPrefix"], &format!("{namespace}:"))
+}
+
+#[cfg(any(feature = "zookeeper", feature = "aws"))]
+fn isolate_by_path(url: &str, namespace: &str) -> String {
+    let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
+    format!("{}/{namespace}{query}", path.trim_end_matches('/'))
 }
 
 /// Deletes the key-value entries of the store at `url`. Its locks expire.

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::{Deployment, Kind, join, remove_entries};
+use super::{Deployment, Kind, isolate_by_path, join, remove_entries};
 use crate::server::{ZooKeeperEnsemble, ZooKeeperSetup};
 use crate::tier::Tier;
 
@@ -12,14 +12,9 @@ pub(super) const ZOOKEEPER: Kind = Kind {
     tier: Tier::Rest,
     schemes: &["zookeeper"],
     start: || Ok(Box::new(ZooKeeperEnsemble::start(ZooKeeperSetup::Replicated)?)),
-    isolate,
+    isolate: isolate_by_path,
     remove: remove_entries,
 };
-
-fn isolate(url: &str, namespace: &str) -> String {
-    let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
-    format!("{}/{namespace}{query}", path.trim_end_matches('/'))
-}
 
 impl Deployment for ZooKeeperEnsemble {
     fn addresses(&self) -> Vec<SocketAddr> {

@@ -10,7 +10,7 @@ use rcgen::{
 
 /// Writes a `.crt` and a `.key` file for `ca`, `server` and `client` to `dir`. The
 /// certificates are issued for `names`, and are valid at any system time.
-pub(super) fn write(dir: &Path, names: &[String]) {
+pub fn write(dir: &Path, names: &[String]) {
     let ca_key = generate_key();
     let mut ca = CertificateParams::default();
     ca.distinguished_name.push(DnType::CommonName, "leasehold test authority");

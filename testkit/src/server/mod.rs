@@ -1,9 +1,15 @@
 //! Real servers for tests. Each runs as a child process with its own ports and directory, and exits
 //! when the test process does, even if that is killed.
 
+#[cfg(feature = "aws")]
+mod aws;
 mod certificates;
 mod daemon;
 mod etcd;
+#[cfg(feature = "records")]
+mod http_request;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 mod locate;
 mod pgbouncer;
 pub(crate) mod ports;
@@ -19,12 +25,19 @@ mod spawner;
 mod sql;
 #[cfg(feature = "sql")]
 mod sql_connection;
+#[cfg(feature = "kubernetes")]
+mod tls_relay;
 mod twemproxy;
 mod unprivileged;
 mod zookeeper;
 
 pub use self::redis::{RedisServer, on_redis};
+#[cfg(feature = "aws")]
+pub use aws::{AwsKind, AwsServer};
+pub use certificates::write as write_certificates;
 pub use etcd::{EtcdCluster, EtcdSetup, on_own_etcd};
+#[cfg(feature = "kubernetes")]
+pub use kubernetes::{API_SERVER_OPTIONS, Elector, KubernetesServer};
 pub use locate::bin_dir;
 pub use pgbouncer::Pgbouncer;
 pub use redis_cluster::RedisCluster;

@@ -11,6 +11,8 @@ mod coverage;
 mod fault;
 mod mix;
 mod net;
+#[cfg(feature = "records")]
+pub mod records;
 pub mod redis;
 mod schedule;
 mod scheduler;

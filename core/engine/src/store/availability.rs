@@ -107,7 +107,7 @@ impl Availability {
     /// Runs `request` like [`observe`](Self::observe). It fails at `deadline`, or once the store has
     /// sent no response for `timeout`. `last_response_at` keeps a request alive while the store works
     /// through thousands of earlier ones.
-    pub(crate) async fn request<T>(
+    pub async fn request<T>(
         &self,
         deadline: BootTime,
         timeout: Duration,
@@ -139,7 +139,7 @@ impl Availability {
     ///
     /// A connection can die without notice. Allowing only half of the remaining wait leaves time for
     /// a second request on a new connection.
-    pub(crate) fn response_timeout(&self, deadline: BootTime) -> Duration {
+    pub fn response_timeout(&self, deadline: BootTime) -> Duration {
         const MIN_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
         if self.was_reached() {
             (deadline.since(self.env.now()) / 2).clamp(MIN_RESPONSE_TIMEOUT, REQUEST_TIMEOUT)

@@ -64,6 +64,9 @@ pub struct Capabilities {
     /// Whether a lease ends by itself if it is not renewed. Otherwise it lasts as long as its
     /// session, and the client must release it at its deadline.
     pub unrenewed_leases_expire: bool,
+    /// How much later than its ttl and lock-delay a lease can expire, and an entry than its ttl, because
+    /// clients know the store's time only roughly.
+    pub expiry_margin: Duration,
     /// Whether expiry is measured on this machine's boot clock.
     pub local_clock: bool,
     /// The failures that mutual exclusion survives.
@@ -147,6 +150,7 @@ impl Capabilities {
             max_atomic_batch: usize::MAX,
             max_ttl: None,
             unrenewed_leases_expire: true,
+            expiry_margin: Duration::ZERO,
             local_clock,
             fault_tolerance,
         }
@@ -197,6 +201,7 @@ impl Capabilities {
             max_atomic_batch: 1,
             max_ttl: None,
             unrenewed_leases_expire: true,
+            expiry_margin: Duration::ZERO,
             local_clock: false,
             fault_tolerance,
         }

@@ -83,6 +83,13 @@ impl Finding {
         Self::new(Severity::Info, "CHECK_SKIPPED", format!("cannot check {subject}: {reason}"), fix)
     }
 
+    /// Reports the account or cluster that the credentials have selected.
+    #[doc(hidden)]
+    pub fn reached(target: &str) -> Self {
+        let fix = "check that every client of these locks reports the same place";
+        Self::new(Severity::Info, "REACHED", format!("reached {target}"), fix)
+    }
+
     /// Compares the server's clock with the local wall times before and after the request that read
     /// it, so that a slow response is not mistaken for skew. All are microseconds since the epoch.
     #[doc(hidden)]

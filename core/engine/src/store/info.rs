@@ -106,7 +106,8 @@ pub struct ForceReleaseOptions {
     /// store. Readers that hold the lock together also share one token.
     pub fencing_token: Option<u64>,
     /// Also deletes a Redis key that leasehold did not write. Such a key may be another library's
-    /// lock, or application data with the same name, and leasehold cannot distinguish the two.
+    /// lock, or application data with the same name, and leasehold cannot distinguish the two. On
+    /// Kubernetes, it removes another elector from the Lease.
     /// Defaults to `false`.
     pub foreign: bool,
 }

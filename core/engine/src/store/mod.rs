@@ -2,6 +2,7 @@
 //!
 //! Memory, Redis and the SQL databases keep a queue of waiters and share the [`queue`] protocol.
 //! etcd and ZooKeeper order waiters by creation and keep locks alive through a [`session`].
+//! Kubernetes, S3 and DynamoDB share the protocol of the crate `leasehold-record`.
 
 pub(crate) mod availability;
 pub(crate) mod batch;
@@ -58,7 +59,8 @@ use crate::{LostReason, Name, Result};
 /// One client's connection to a backend that holds lock state.
 ///
 /// Every implementation guarantees the following, and the contract suite checks it:
-/// * acquiring, renewing and releasing are idempotent per attempt id;
+/// * acquiring, renewing and releasing are idempotent per attempt id, except that a repeated acquire may
+///   return a higher fencing token;
 /// * an attempt holds a lock at most once, for one uninterrupted lease;
 /// * the fencing tokens of a lock strictly increase;
 /// * a lease is kept at least until the deadline that the store reported.

@@ -3,8 +3,11 @@
 //! The engine opens no URL, but needs these names to reject a store URL as the name of a lock.
 
 /// Each store's name, followed by its other schemes.
-const SCHEMES: &[&[&str]] =
-    &[&["memory"], &["sqlite"], REDIS, &["redlock"], &["etcd"], &["zookeeper"], &POSTGRES, &MYSQL];
+#[rustfmt::skip]
+const SCHEMES: &[&[&str]] = &[
+    &["memory"], &["sqlite"], REDIS, &["redlock"], &["etcd"], &["zookeeper"], &POSTGRES, &MYSQL,
+    &["kubernetes"], &["s3"], &["dynamodb"],
+];
 
 #[rustfmt::skip]
 const REDIS: &[&str] = &[

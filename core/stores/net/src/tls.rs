@@ -16,36 +16,83 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 
 use super::{TlsOptions, TlsVerify};
 
+/// Certificates or a private key in PEM format.
+#[derive(Clone)]
+pub struct Pem {
+    /// Where the text is from, for messages.
+    pub origin: String,
+    /// The text.
+    pub bytes: Vec<u8>,
+}
+
+impl Pem {
+    /// Reads the file at `path`, which should contain `what`.
+    pub fn read(what: &str, path: &str) -> Result<Self> {
+        let origin = format!("{path:?}");
+        match std::fs::read(path) {
+            Ok(bytes) => Ok(Self { origin, bytes }),
+            Err(cause) => Err(unusable(what, &origin).with_source(cause)),
+        }
+    }
+
+    fn certificates(&self, what: &str) -> Result<Certificates> {
+        let unusable = unusable(what, &self.origin);
+        match CertificateDer::pem_slice_iter(&self.bytes).collect::<Result<Vec<_>, _>>() {
+            Ok(certificates) if certificates.is_empty() => {
+                Err(unusable.with_source("the file has no certificate in PEM format"))
+            }
+            result => result.map_err(|cause| unusable.with_source(cause)),
+        }
+    }
+}
+
 /// Reads the files that `options` name, and returns the configuration for one connection.
 pub fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
+    let ca = options.ca.as_ref().filter(|_| options.verify != TlsVerify::None);
+    let ca = ca.map(|path| Pem::read("CA certificates", path)).transpose()?;
+    let identity = match &options.identity {
+        Some((certificate, key)) => {
+            Some((Pem::read("client certificate", certificate)?, Pem::read("private key", key)?))
+        }
+        None => None,
+    };
+    client_config_from_pem(options.verify, ca, identity)
+}
+
+/// Returns a configuration that trusts `ca` or the system's certificates. `identity` is the client's
+/// certificate and key.
+pub fn client_config_from_pem(
+    verify: TlsVerify,
+    ca: Option<Pem>,
+    identity: Option<(Pem, Pem)>,
+) -> Result<ClientConfig> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let certificates = match (&options.ca, options.verify) {
+    let certificates = match (ca, verify) {
         (_, TlsVerify::None) => Arc::default(),
-        (Some(path), _) => Arc::new(read_certificates("CA certificates", path)?),
+        (Some(ca), _) => Arc::new(ca.certificates("CA certificates")?),
         (None, _) => system_certificates()?,
     };
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates.iter().cloned());
     let algorithms = provider.signature_verification_algorithms;
-    let verifier = Verifier { mode: options.verify, certificates, roots, algorithms };
+    let verifier = Verifier { mode: verify, certificates, roots, algorithms };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|cause| Error::new(ErrorKind::Internal, "cannot set up TLS").with_source(cause))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let Some((certificate, key)) = &options.identity else {
+    let Some((certificate, key)) = identity else {
         return Ok(builder.with_no_client_auth());
     };
-    let chain = read_certificates("client certificate", certificate)?;
+    let chain = certificate.certificates("client certificate")?;
     // A PEM parser's error may quote the key.
-    let unusable = || unusable_file("private key", key);
-    let pem = std::fs::read(key).map_err(|cause| unusable().with_source(cause))?;
-    let private_key = PrivateKeyDer::from_pem_slice(&pem)
-        .map_err(|_| unusable().with_source("expected an unencrypted key in PEM format"))?;
+    let unusable_key = || unusable("private key", &key.origin);
+    let private_key = PrivateKeyDer::from_pem_slice(&key.bytes)
+        .map_err(|_| unusable_key().with_source("expected an unencrypted key in PEM format"))?;
     builder.with_client_auth_cert(chain, private_key).map_err(|cause| match cause {
-        rustls::Error::InvalidCertificate(_) => unusable_file("client certificate", certificate)
+        rustls::Error::InvalidCertificate(_) => unusable("client certificate", &certificate.origin)
             .with_source(format!("reissue it as X.509 version 3 ({cause})")),
-        cause => unusable().with_source(cause),
+        cause => unusable_key().with_source(cause),
     })
 }
 
@@ -112,17 +159,8 @@ pub fn system_certificates() -> Result<Arc<Certificates>> {
     })
 }
 
-fn read_certificates(what: &str, path: &str) -> Result<Certificates> {
-    match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
-        Ok(certificates) if certificates.is_empty() => {
-            Err(unusable_file(what, path).with_source("the file has no certificate in PEM format"))
-        }
-        result => result.map_err(|cause| unusable_file(what, path).with_source(cause)),
-    }
-}
-
-fn unusable_file(what: &str, path: &str) -> Error {
-    Error::invalid_input(format!("cannot use the {what} in {path:?}"))
+fn unusable(what: &str, origin: &str) -> Error {
+    Error::invalid_input(format!("cannot use the {what} in {origin}"))
 }
 
 #[derive(Debug)]

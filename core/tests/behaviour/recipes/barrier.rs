@@ -21,7 +21,6 @@ pub(super) const CASES: &[Case] = cases![
     [Kv, Permits]:
         enter_and_leave_wait_for_all_parties,
         barrier_is_reusable,
-        late_arrival_waits_for_next_generation,
         timed_out_party_is_not_counted,
         party_is_removed_before_timeout_is_reported,
         leave_times_out_while_a_party_is_inside,
@@ -30,6 +29,8 @@ pub(super) const CASES: &[Case] = cases![
         force_released_party_is_not_counted,
         invalid_or_conflicting_use_is_rejected,
         cancelled_enter_leaves_no_state;
+    [Kv, Permits, Queue]:
+        late_arrival_waits_for_next_generation;
     [Kv, Permits, Push]:
         waiters_are_notified_without_polling;
     [Kv, Permits, Processes]:

@@ -74,7 +74,13 @@ async fn value_becomes_stale_and_is_refreshed(fixture: &Fixture<'_>) {
     let (one, other) = (cache(fixture, 0, with_ttl(SHORT_TTL)), cache(fixture, 1, with_ttl(LONG)));
     one.set("key", Some(b"old")).await.expect("set");
     await_entry(&other, |entry| entry.expect("the key is cached").stale).await;
-    let guard = other.begin_refresh("key").await.expect("the key is stale");
+    // A record store's time is exact only to a second, so it may seem fresh again for a moment.
+    let guard = loop {
+        match other.begin_refresh("key").await {
+            Some(guard) => break guard,
+            None => tokio::time::sleep(Duration::from_millis(20)).await,
+        }
+    };
     assert!(one.begin_refresh("key").await.is_none());
     assert_eq!(value(&one).await, Some(b"old".to_vec()));
     assert!(guard.store(Some(b"new")).await.expect("store"));

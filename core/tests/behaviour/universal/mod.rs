@@ -33,7 +33,6 @@ pub(crate) const CASES: &[Case] = cases![
     with Stores::run;
     [Tokens]:
         acquire::lock_is_exclusive_until_released,
-        acquire::repeated_request_confirms_same_lease,
         lease::unrenewed_lease_expires_after_deadline,
         lease::force_release_ends_only_specified_lease;
     [Listing]:
@@ -42,7 +41,10 @@ pub(crate) const CASES: &[Case] = cases![
         acquire::waiters_are_granted_in_order,
         acquire::cancelling_waiter_does_not_grant_next_waiter_early,
         acquire::full_queue_rejects_waiter;
-    [Tombstones]:
+    // A record store never sees a request, only a write. Its simulation repeats and delays those.
+    [Lacks(&Records)]:
+        acquire::repeated_request_confirms_same_lease;
+    [Tombstones, Lacks(&Records)]:
         acquire::delayed_request_of_released_attempt_is_rejected;
     [Shared, Queue]:
         acquire::readers_share_and_do_not_overtake_writer,

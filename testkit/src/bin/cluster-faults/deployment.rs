@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::network::{Host, MAX_SERVERS, run};
 use crate::probe::{exchange, http, mysql_responds, redis, sql};
-use crate::{holds_within, wait_for};
+use crate::{holds_within, kubernetes, wait_for};
 
 /// The URL of the control, in which each client has a store of its own.
 const NO_LOCK: &str = "memory://";
@@ -36,17 +36,28 @@ pub(crate) enum Kind {
     Postgres,
     /// One server, without a replica.
     Mysql,
+    /// Three API servers behind one host name, each with its own member of etcd.
+    Kubernetes,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 8] = {
+    pub(crate) const ALL: [Self; 9] = {
         use Kind::*;
-        [NoLock, Etcd, ZooKeeper, Sentinel, Cluster, Redlock, Postgres, Mysql]
+        [NoLock, Etcd, ZooKeeper, Sentinel, Cluster, Redlock, Postgres, Mysql, Kubernetes]
     };
 
     pub(crate) fn name(self) -> &'static str {
-        ["no-lock", "etcd", "zookeeper", "sentinel", "cluster", "redlock", "postgres", "mysql"]
-            [self as usize]
+        match self {
+            Self::NoLock => "no-lock",
+            Self::Etcd => "etcd",
+            Self::ZooKeeper => "zookeeper",
+            Self::Sentinel => "sentinel",
+            Self::Cluster => "cluster",
+            Self::Redlock => "redlock",
+            Self::Postgres => "postgres",
+            Self::Mysql => "mysql",
+            Self::Kubernetes => "kubernetes",
+        }
     }
 
     /// Whether a failover can lose grants, because replication is asynchronous.
@@ -72,7 +83,7 @@ impl Deployment {
     pub(crate) fn new(kind: Kind) -> Self {
         let (package, size) = match kind {
             Kind::NoLock => ("redis", 0),
-            Kind::Etcd => ("etcd", 3),
+            Kind::Etcd | Kind::Kubernetes => ("etcd", 3),
             Kind::ZooKeeper => ("zookeeper", 3),
             Kind::Sentinel | Kind::Redlock => ("redis", 3),
             Kind::Cluster => ("redis", 6),
@@ -96,6 +107,9 @@ impl Deployment {
     }
 
     fn create(&mut self) {
+        if self.kind == Kind::Kubernetes {
+            kubernetes::prepare(self.dir.path(), &self.servers);
+        }
         if self.kind == Kind::Postgres {
             let data = self.data(self.primary);
             run(self
@@ -140,6 +154,7 @@ impl Deployment {
             Kind::Sentinel => format!("redis+sentinel://{hosts}/locks"),
             Kind::Cluster => format!("redis+cluster://{hosts}"),
             Kind::Redlock => format!("redlock://{hosts}?max_ttl=30s"),
+            Kind::Kubernetes => kubernetes::url(self.dir.path()),
             Kind::Mysql => format!("mysql://locks@{hosts}/locks"),
             Kind::Postgres => format!("postgres://postgres@{hosts}/postgres"),
         }
@@ -148,7 +163,9 @@ impl Deployment {
     /// Returns the server that decides about the contended lock.
     pub(crate) fn leader(&self) -> Host {
         let leads = |host: &Host| match self.kind {
-            Kind::Etcd => http(*host, "metrics").contains("\netcd_server_is_leader 1"),
+            Kind::Etcd | Kind::Kubernetes => {
+                http(*host, "metrics").contains("\netcd_server_is_leader 1")
+            }
             Kind::ZooKeeper => exchange(*host, 2181, "srvr").contains("Mode: leader"),
             Kind::Sentinel => redis(*host, 6379, "INFO replication").contains("role:master"),
             // The other nodes reply with a redirection, which is an error.
@@ -187,6 +204,7 @@ impl Deployment {
                 let uptime = info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:"));
                 uptime.and_then(|seconds| seconds.parse().ok()) >= Some(QUARANTINE_SECONDS)
             }
+            Kind::Kubernetes => kubernetes::is_ready(self.dir.path(), host),
             Kind::Mysql => mysql_responds(host),
             Kind::Postgres => {
                 sql(self.primary, "SELECT FROM pg_stat_replication WHERE sync_state = 'sync'")
@@ -205,6 +223,11 @@ impl Deployment {
         }
         match self.kind {
             Kind::Etcd => self.start_etcd(host),
+            Kind::Kubernetes => {
+                // An operator stops the API server first.
+                self.spawn(host, &mut kubernetes::api_server(self.dir.path(), host));
+                self.start_etcd(host);
+            }
             Kind::ZooKeeper => self.start_zookeeper(host),
             Kind::Sentinel => {
                 let primary = format!("{} 6379", self.primary.address());

@@ -37,7 +37,7 @@ impl Fault {
         let mut faults = match kind {
             Kind::NoLock => return vec![PauseClient],
             // A Go program's clock cannot be shifted.
-            Kind::Etcd => vec![Split, Isolate, Pause, Kill, PauseThenSplit],
+            Kind::Etcd | Kind::Kubernetes => vec![Split, Isolate, Pause, Kill, PauseThenSplit],
             Kind::ZooKeeper => vec![Split, Isolate, Pause, Kill, PauseThenSplit, ServerClock],
             // A step of a Redis primary's clock is documented to end leases.
             Kind::Sentinel => vec![Split, Isolate, Pause, Kill, PauseThenSplit, NewReplica],

@@ -1,8 +1,8 @@
 //! `cluster-faults [STORE...]` applies random faults to real clusters while three clients use them, and
 //! checks what the clients saw. It needs root, iproute2, nftables and the built wheel.
 //!
-//! The stores are `no-lock`, `etcd`, `zookeeper`, `sentinel`, `cluster`, `redlock`, `postgres` and
-//! `mysql`. `no-lock` is the control, which passes only if the checks fail.
+//! The stores are `no-lock`, `etcd`, `zookeeper`, `sentinel`, `cluster`, `redlock`, `postgres`, `mysql`
+//! and `kubernetes`. `no-lock` is the control, which passes only if the checks fail.
 //!
 //! * `LEASEHOLD_MINUTES` is how long each store is tested, by default 10.
 //! * `LEASEHOLD_SEED` repeats the faults of an earlier run, though not their exact timing.
@@ -18,6 +18,7 @@ mod clients;
 mod deployment;
 mod fault;
 mod history;
+mod kubernetes;
 mod maintenance;
 mod nemesis;
 mod network;

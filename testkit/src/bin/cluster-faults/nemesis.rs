@@ -194,9 +194,9 @@ impl Run<'_> {
         let grants =
             self.clients.history().tenures().filter(|it| it.lock == MUTEX && it.first > time);
         let was_granted = |client: &Host| grants.clone().any(|tenure| tenure.client == *client);
-        // Redlock has no queue, so one of its waiters can starve.
+        // These have no queue, so a waiter can starve.
         match self.deployment.kind {
-            Kind::Redlock => CLIENTS[1..].iter().any(was_granted),
+            Kind::Redlock | Kind::Kubernetes => CLIENTS[1..].iter().any(was_granted),
             _ => CLIENTS[1..].iter().all(was_granted),
         }
     }

@@ -23,7 +23,8 @@ ME, URL = sys.argv[1:]
 # These are also in history.rs. The last ttl is the default.
 TTLS = (5, 10, 15, 20, 30)
 RATE_LIMIT = 5
-MANY_LEASES = 3000
+# A record store renews each lease with a request of its own.
+MANY_LEASES = 100 if URL.startswith("kubernetes") else 3000
 CHECK_INTERVAL = 0.25
 IS_CONTROL = URL == "memory://"
 IDS = itertools.count()

@@ -1,0 +1,9 @@
+//! The S3 store. Each record is an object, and its version is the ETag.
+
+mod backend;
+mod bucket;
+mod diagnose;
+mod keys;
+mod url;
+
+pub use url::S3Url;

@@ -1,0 +1,222 @@
+//! An HTTP client for one server. It sends each request once, and follows no redirect.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use http::header::{DATE, HOST, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Request, StatusCode};
+use http_body_util::{BodyExt, Full, Limited};
+use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
+use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::sys::lock;
+use leasehold_engine::raw::{BootTime, Env};
+use leasehold_engine::{Error, ErrorKind, Result};
+use leasehold_record::{Dated, Traffic};
+use tokio::sync::Semaphore;
+
+use crate::connection::{self, Cause, Connection, transport_error};
+use crate::{Endpoint, Tls};
+
+/// The most connections for renewals, and for all other requests.
+const MAX_CONNECTIONS: usize = 16;
+/// S3 closes a connection that has been idle for about 20 s.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(15);
+/// If a request is given up after this long, its connection may have died without notice.
+const SUSPICIOUS_SILENCE: Duration = Duration::from_millis(250);
+const MAX_BODY_BYTES: usize = 32 << 20;
+
+/// The connections of one store to its server.
+pub struct HttpClient {
+    env: Env,
+    endpoint: Endpoint,
+    preferred_address: Arc<AtomicUsize>,
+    requests: Pool,
+    renewals: Pool,
+}
+
+struct Pool {
+    permits: Semaphore,
+    /// The most recently used is last.
+    idle: Mutex<Vec<(Connection, BootTime)>>,
+}
+
+/// A complete response.
+#[derive(Debug)]
+pub struct Response {
+    /// The status.
+    pub status: StatusCode,
+    /// The headers.
+    pub headers: HeaderMap,
+    /// The body.
+    pub body: Bytes,
+    sent: BootTime,
+    received: BootTime,
+}
+
+impl HttpClient {
+    /// Creates a client that connects at its first request.
+    #[must_use]
+    pub fn new(env: &Env, endpoint: Endpoint) -> Self {
+        let pool = || Pool { permits: Semaphore::new(MAX_CONNECTIONS), idle: Mutex::default() };
+        let preferred_address = Arc::default();
+        Self { env: env.clone(), endpoint, preferred_address, requests: pool(), renewals: pool() }
+    }
+
+    /// Returns the server's address.
+    #[must_use]
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// Sends `request`, whose URL is absolute. `tls` applies if a new connection is needed.
+    ///
+    /// # Errors
+    /// `StoreUnavailable` without a response in 5 s; `StoreFailed` if TLS cannot be negotiated.
+    pub async fn send(
+        &self,
+        request: Request<Bytes>,
+        tls: &Tls,
+        traffic: Traffic,
+    ) -> Result<Response> {
+        let pool = if traffic == Traffic::Renewals { &self.renewals } else { &self.requests };
+        let _permit = pool.permits.acquire().await.map_err(|_| Error::closed())?;
+        let started = self.env.now();
+        let address = self.preferred_address.load(Ordering::Relaxed);
+        let mut guard = SilenceGuard { client: self, address, since: Some(started) };
+        let exchange = async {
+            let mut connection = match pool.take(started).await {
+                Some(connection) => connection,
+                None => {
+                    let preferred = &self.preferred_address;
+                    connection::open(&self.env, &self.endpoint, tls, preferred, traffic).await?
+                }
+            };
+            let response = self.exchange(&mut connection, request).await.map_err(|cause| {
+                self.reconnect();
+                transport_error(&format!("lost the connection to {}", self.endpoint), cause)
+            })?;
+            if response.status.is_server_error() {
+                self.leave_address(address);
+            }
+            // MinIO closes the connection after this status, without saying so.
+            if response.status != StatusCode::PRECONDITION_FAILED
+                && self.preferred_address.load(Ordering::Relaxed) == address
+                && !pool.permits.is_closed()
+            {
+                lock(&pool.idle).push((connection, response.received));
+            }
+            Ok(response)
+        };
+        let response = timeout_at(&self.env, started + REQUEST_TIMEOUT, exchange).await;
+        let response = response.ok_or_else(Error::no_response)?;
+        guard.since = None;
+        response
+    }
+
+    async fn exchange(
+        &self,
+        connection: &mut Connection,
+        request: Request<Bytes>,
+    ) -> Result<Response, Cause> {
+        const AGENT: &str = concat!("leasehold/", env!("CARGO_PKG_VERSION"));
+        let (mut parts, body) = request.into_parts();
+        let authority = parts.uri.authority().map_or("", |authority| authority.as_str());
+        parts.headers.insert(HOST, authority.parse()?);
+        parts.headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
+        parts.uri = parts.uri.path_and_query().map_or("/", |path| path.as_str()).parse()?;
+        let sent = self.env.now();
+        let response = connection.send_request(Request::from_parts(parts, Full::new(body))).await?;
+        let (parts, body) = response.into_parts();
+        let body = Limited::new(body, MAX_BODY_BYTES).collect().await?.to_bytes();
+        let received = self.env.now();
+        Ok(Response { status: parts.status, headers: parts.headers, body, sent, received })
+    }
+
+    /// Moves on to the host's next address, unless another request has done so. A server that is cut off
+    /// from its database still accepts connections.
+    fn leave_address(&self, address: usize) {
+        let next = address.wrapping_add(1);
+        let relaxed = Ordering::Relaxed;
+        if self.preferred_address.compare_exchange(address, next, relaxed, relaxed).is_ok() {
+            self.reconnect();
+        }
+    }
+
+    /// Closes the idle connections, so that the next requests open new ones.
+    pub fn reconnect(&self) {
+        lock(&self.requests.idle).clear();
+        lock(&self.renewals.idle).clear();
+    }
+
+    /// Closes the idle connections, and fails later requests.
+    pub fn close(&self) {
+        self.requests.permits.close();
+        self.renewals.permits.close();
+        self.reconnect();
+    }
+}
+
+impl Pool {
+    async fn take(&self, now: BootTime) -> Option<Connection> {
+        lock(&self.idle).retain(|(_, since)| now.since(*since) < MAX_IDLE_TIME);
+        loop {
+            let (mut connection, _) = lock(&self.idle).pop()?;
+            if connection.ready().await.is_ok() {
+                return Some(connection);
+            }
+        }
+    }
+}
+
+/// Leaves the server if a request ends in silence. The idle connections most likely share its fate, and
+/// each would cost a retry another timeout.
+struct SilenceGuard<'a> {
+    client: &'a HttpClient,
+    address: usize,
+    since: Option<BootTime>,
+}
+
+impl Drop for SilenceGuard<'_> {
+    fn drop(&mut self) {
+        let now = self.client.env.now();
+        if self.since.is_some_and(|since| now.since(since) >= SUSPICIOUS_SILENCE) {
+            self.client.leave_address(self.address);
+        }
+    }
+}
+
+impl Response {
+    /// Returns a header's value.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns the `Date` header, in seconds since the epoch.
+    #[must_use]
+    pub fn date(&self) -> Option<u64> {
+        let date = httpdate::parse_http_date(self.header(DATE.as_str())?).ok()?;
+        Some(date.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    }
+
+    /// Returns `value` with the times of this response.
+    ///
+    /// # Errors
+    /// `StoreUnavailable` if it has no `Date`. That is not a rejection, because a write has been applied.
+    pub fn dated<T>(&self, value: T) -> Result<Dated<T>> {
+        let message = "the server's response has no valid Date header, by which leases expire: \
+            connect without the proxy that removes it";
+        let date = self.date().ok_or_else(|| Error::new(ErrorKind::StoreUnavailable, message))?;
+        Ok(Dated { value, date, sent: self.sent, received: self.received })
+    }
+
+    /// Returns whether the server is overloaded or failing, so that the request may succeed later.
+    #[must_use]
+    pub fn is_transient_failure(&self) -> bool {
+        let status = self.status;
+        matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT)
+            || (status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED)
+    }
+}

@@ -1,0 +1,45 @@
+//! The address of an HTTP server.
+
+use std::fmt;
+
+use url::{Host, Url};
+
+/// An `http` or `https` URL without credentials or a query.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Endpoint(Url);
+
+impl Endpoint {
+    /// Returns `None` if `text` is not such a URL.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let url = Url::parse(text).ok()?;
+        let is_plain = !text.contains(['@', '?', '#']);
+        (matches!(url.scheme(), "http" | "https") && is_plain).then_some(Self(url))
+    }
+
+    /// Returns whether connections use TLS.
+    #[must_use]
+    pub fn uses_tls(&self) -> bool {
+        self.0.scheme() == "https"
+    }
+
+    /// Returns the host's name or address, without the brackets of IPv6.
+    #[must_use]
+    pub fn host(&self) -> String {
+        match self.0.host() {
+            Some(Host::Ipv6(address)) => address.to_string(),
+            _ => self.0.host_str().unwrap_or_default().to_owned(),
+        }
+    }
+
+    pub(crate) fn port(&self) -> u16 {
+        self.0.port_or_known_default().unwrap_or_default()
+    }
+}
+
+/// It has no slash at its end, so that a path can be appended.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0.as_str().trim_end_matches('/'))
+    }
+}

@@ -1,0 +1,148 @@
+//! Implements [`RecordBackend`] on the Lease API.
+
+use std::time::Duration;
+
+use http::{Method, StatusCode};
+use leasehold_engine::raw::Env;
+use leasehold_engine::{BoxFuture, Finding, Result};
+use leasehold_http::LOAD_TIMEOUT;
+use leasehold_record::{
+    Dated, Key, ListQuery, Page, Record, RecordBackend, Stored, Traffic, Version,
+};
+use serde_json::{Value, json};
+use url::form_urlencoded;
+
+use crate::KubernetesUrl;
+use crate::connection::Connection;
+use crate::error::{is_missing, object};
+use crate::keys::lease_name;
+use crate::lease::{self, KIND_LABEL, MANAGED_BY_LABEL};
+use crate::url::Cluster;
+
+const PAGE_SIZE: &str = "250";
+
+pub(crate) struct KubernetesBackend {
+    connection: Connection,
+    namespace: String,
+    prefix: String,
+    /// Only a kubeconfig can name a program that supplies credentials.
+    uses_kubeconfig: bool,
+}
+
+impl KubernetesBackend {
+    pub(crate) fn new(url: &KubernetesUrl, env: &Env) -> Self {
+        let connection = Connection::new(env, url.cluster.clone());
+        let uses_kubeconfig = matches!(url.cluster, Cluster::Context { .. });
+        Self {
+            connection,
+            namespace: url.namespace.clone(),
+            prefix: url.prefix.clone(),
+            uses_kubeconfig,
+        }
+    }
+
+    fn collection(&self) -> String {
+        format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", self.namespace)
+    }
+
+    fn path(&self, key: &Key) -> String {
+        format!("{}/{}", self.collection(), lease_name(&self.prefix, key))
+    }
+}
+
+impl RecordBackend for KubernetesBackend {
+    /// Without a `resourceVersion`, the server does not answer from a stale cache.
+    fn read<'a>(
+        &'a self,
+        key: &'a Key,
+        traffic: Traffic,
+    ) -> BoxFuture<'a, Result<Dated<Option<Stored>>>> {
+        Box::pin(async move {
+            let response =
+                self.connection.send(Method::GET, &self.path(key), None, traffic).await?;
+            if is_missing(&response) {
+                return response.dated(None);
+            }
+            let found = object(&response, "get", &self.namespace)?;
+            response.dated(lease::parse(found, &self.prefix, Some(&key.name))?)
+        })
+    }
+
+    fn write<'a>(
+        &'a self,
+        key: &'a Key,
+        expected: Option<&'a Version>,
+        record: &'a Record,
+        traffic: Traffic,
+    ) -> BoxFuture<'a, Result<Dated<Option<Version>>>> {
+        Box::pin(async move {
+            let (verb, method, path) = match expected {
+                Some(_) => ("update", Method::PUT, self.path(key)),
+                None => ("create", Method::POST, self.collection()),
+            };
+            let body = lease::build(&self.prefix, key, expected, record);
+            let response = self.connection.send(method, &path, Some(&body), traffic).await?;
+            if response.status == StatusCode::CONFLICT || is_missing(&response) {
+                return response.dated(None);
+            }
+            response.dated(Some(lease::version_of(object(&response, verb, &self.namespace)?)))
+        })
+    }
+
+    fn delete<'a>(&'a self, key: &'a Key, expected: &'a Version) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let metadata = &lease::object_of(expected)["metadata"];
+            let version = &metadata["resourceVersion"];
+            let options =
+                json!({"preconditions": {"uid": metadata["uid"], "resourceVersion": version}});
+            let path = self.path(key);
+            let send =
+                self.connection.send(Method::DELETE, &path, Some(&options), Traffic::Requests);
+            let response = send.await?;
+            if response.status == StatusCode::CONFLICT || is_missing(&response) {
+                return Ok(());
+            }
+            object(&response, "delete", &self.namespace).map(drop)
+        })
+    }
+
+    fn list<'a>(
+        &'a self,
+        query: &'a ListQuery<'a>,
+        cursor: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Dated<Page>>> {
+        Box::pin(async move {
+            let mut selector = format!("{KIND_LABEL}={}", query.kind.name());
+            if !query.min_age.is_zero() {
+                // A sweep. It must not delete a Lease that a chart or another elector has created.
+                selector += &format!(",{MANAGED_BY_LABEL}=leasehold");
+            }
+            let parameters = form_urlencoded::Serializer::new(String::new())
+                .extend_pairs([("labelSelector", selector.as_str()), ("limit", PAGE_SIZE)])
+                .extend_pairs(cursor.map(|cursor| ("continue", cursor)))
+                .finish();
+            let path = format!("{}?{parameters}", self.collection());
+            let response =
+                self.connection.send(Method::GET, &path, None, Traffic::Requests).await?;
+            let mut list = object(&response, "list", &self.namespace)?;
+            let items = if let Value::Array(items) = list["items"].take() { items } else { vec![] };
+            // One damaged record does not hide the others. Its own lock reports it.
+            let parse = |item| lease::parse(item, &self.prefix, None).ok().flatten();
+            let next = list["metadata"]["continue"].as_str().filter(|cursor| !cursor.is_empty());
+            let records = items.into_iter().filter_map(parse).collect();
+            response.dated(Page { records, next: next.map(str::to_owned) })
+        })
+    }
+
+    fn login_timeout(&self) -> Duration {
+        if self.uses_kubeconfig { LOAD_TIMEOUT } else { Duration::ZERO }
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(crate::diagnose::run(&self.connection, &self.namespace, findings))
+    }
+
+    fn close(&self) {
+        self.connection.close();
+    }
+}

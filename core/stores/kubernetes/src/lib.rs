@@ -1,0 +1,18 @@
+//! The Kubernetes store: `kubernetes://NAMESPACE`.
+//!
+//! Each record is an annotation of a Lease object. The Lease's own fields mirror it, so that `kubectl`
+//! shows the holder and client-go's leader election respects the lock. `docs/stores/kubernetes.md`
+//! describes the behaviour.
+
+mod access;
+mod backend;
+mod connection;
+mod diagnose;
+mod error;
+mod exec;
+mod keys;
+mod kubeconfig;
+mod lease;
+mod url;
+
+pub use url::KubernetesUrl;

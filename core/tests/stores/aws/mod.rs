@@ -1,0 +1,70 @@
+//! What is specific to S3 and DynamoDB. The shared suites cover the lock protocol.
+
+mod credentials;
+mod dynamodb;
+mod s3;
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+
+use leasehold_testkit::server::{AwsKind, AwsServer, Shared};
+use leasehold_testkit::suite::{self, Test};
+use leasehold_testkit::tier::Tier;
+
+type Case = suite::Case<fn(&AwsServer)>;
+
+pub(crate) fn tests() -> Vec<Test> {
+    let groups = [
+        (AwsKind::SeaweedFs, s3::SEAWEEDFS_CASES),
+        (AwsKind::Minio, &[s3::MINIO_CASES, credentials::CASES].concat()),
+        (AwsKind::Dynalite, dynamodb::CASES),
+    ];
+    let on_server = |(kind, cases): (AwsKind, &[Case])| {
+        let server = Shared::new(kind.name(), move || AwsServer::start(kind));
+        suite::tests(Tier::Rest, kind.name(), cases, move |case| server.run(case))
+    };
+    groups.into_iter().flat_map(on_server).collect()
+}
+
+/// Starts a server that gives each request, as text, to `respond`. It stands for the parts of AWS that no
+/// local server has, and for a server's flaws.
+fn serve(respond: impl Fn(&str) -> String + Send + Sync + 'static) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let respond = Arc::new(respond);
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let respond = Arc::clone(&respond);
+            std::thread::spawn(move || {
+                while let Some(request) = read_message(&client) {
+                    let _ = client.write_all(respond(&request).as_bytes());
+                }
+            });
+        }
+    });
+    address
+}
+
+/// Sends `request` to `server`, and returns the response.
+fn forward(server: SocketAddr, request: &str) -> String {
+    let mut stream = TcpStream::connect(server).expect("the server runs");
+    stream.write_all(request.as_bytes()).expect("the server reads");
+    read_message(&stream).expect("the server responds")
+}
+
+fn response(status: &str, body: &str) -> String {
+    format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+}
+
+fn read_message(stream: &TcpStream) -> Option<String> {
+    let mut reader = BufReader::new(stream);
+    let mut message = String::new();
+    while !message.ends_with("\r\n\r\n") {
+        reader.read_line(&mut message).ok().filter(|length| *length > 0)?;
+    }
+    let head = message.to_lowercase();
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    reader.take(length.unwrap_or(0)).read_to_string(&mut message).ok()?;
+    Some(message)
+}
