@@ -40,10 +40,19 @@ pub(crate) fn split(text: &str, store: &str, resource: &str) -> Result<(Url, Str
     })
 }
 
+pub(crate) fn endpoint_of(url: &Url, store: &str) -> Result<Option<Endpoint>> {
+    Endpoint::from_query(url, store, "http://host:9000")
+}
+
 impl AwsOptions {
     /// Takes the values of the parameters `region`, `endpoint`, `profile`, `ca` and `clock_skew`.
-    pub(crate) fn parse(url: &Url, store: &str, values: [Option<String>; 5]) -> Result<Self> {
-        let [region, endpoint, profile, ca, clock_skew] = values;
+    pub(crate) fn parse(
+        url: &Url,
+        store: &str,
+        endpoint: Option<Endpoint>,
+        values: [Option<String>; 5],
+    ) -> Result<Self> {
+        let [region, _, profile, ca, clock_skew] = values;
         let (id, secret) = credentials(url, store)?;
         let access_key = both_or_neither(id, secret, store, "an access key and its secret")?;
         if access_key.is_some() && profile.is_some() {
@@ -52,9 +61,6 @@ impl AwsOptions {
         if region.as_deref().is_some_and(|region| !is_region(region)) {
             return Err(invalid(store, "has an invalid region; write it as in region=eu-west-1"));
         }
-        let problem = "has an invalid endpoint; write it as in endpoint=http://host:9000";
-        let parse = |text: String| Endpoint::parse(&text).ok_or_else(|| invalid(store, problem));
-        let endpoint = endpoint.map(parse).transpose()?;
         let settings = Settings::parse(store, clock_skew.as_deref())?;
         Ok(Self { access_key, profile, region, endpoint, ca, settings })
     }

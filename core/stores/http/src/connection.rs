@@ -45,9 +45,12 @@ pub(crate) async fn open(
     let (mut sender, receiver) = oneshot::channel();
     let address = (endpoint.host(), endpoint.port());
     let preferred = Arc::clone(preferred_address);
+    let client_env = env.clone();
     let task = Box::pin(async move {
         let connect = async {
             let socket = tcp::connect(&address.0, address.1, &preferred).await?;
+            // A new client then waits for this server or the next, instead of suspecting its URL.
+            client_env.record_server_reply();
             match tls {
                 Some((connector, name)) => handshake(connector.connect(name, socket).await?).await,
                 None => handshake(socket).await,

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use leasehold_engine::Result;
+use leasehold_engine::raw::url::invalid;
 use url::{Host, Url};
 
 /// An `http` or `https` URL without credentials or a query.
@@ -15,6 +17,17 @@ impl Endpoint {
         let url = Url::parse(text).ok()?;
         let is_plain = !text.contains(['@', '?', '#']);
         (matches!(url.scheme(), "http" | "https") && is_plain).then_some(Self(url))
+    }
+
+    /// Returns the parameter `endpoint` of a store's URL. Check it before the other parameters: if it has a
+    /// password with `&`, they are parts of that, and an error about them would show it.
+    ///
+    /// # Errors
+    /// `InvalidInput` with `example`, if it is not such a URL.
+    pub fn from_query(url: &Url, store: &str, example: &str) -> Result<Option<Self>> {
+        let problem = format!("has an invalid endpoint; write it as in endpoint={example}");
+        let text = url.query_pairs().filter(|(name, _)| name == "endpoint").last();
+        text.map(|(_, text)| Self::parse(&text).ok_or_else(|| invalid(store, &problem))).transpose()
     }
 
     /// Returns whether connections use TLS.

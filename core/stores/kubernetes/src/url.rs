@@ -51,10 +51,12 @@ impl KubernetesUrl {
         if !keys::is_label(namespace) || namespace.len() > 63 || rest.contains('#') {
             return Err(invalid(STORE, expected));
         }
+        let url = &split_hosts(text)?[0];
+        let endpoint = Endpoint::from_query(url, STORE, "https://host:6443")?;
         let names =
             ["context", "kubeconfig", "endpoint", "ca", "token_file", "prefix", "clock_skew"];
-        let [context, kubeconfig, endpoint, ca, token_file, prefix, clock_skew] =
-            parameters(&split_hosts(text)?[0], STORE, names)?;
+        let [context, kubeconfig, _, ca, token_file, prefix, clock_skew] =
+            parameters(url, STORE, names)?;
         if kubeconfig.is_some() && context.is_none() {
             return Err(invalid(STORE, "has a kubeconfig, and needs context= to select a cluster"));
         }
@@ -64,11 +66,7 @@ impl KubernetesUrl {
         let cluster = match (context, endpoint) {
             (None, None) => Cluster::Own,
             (Some(name), None) => Cluster::Context { name, kubeconfig },
-            (None, Some(endpoint)) => {
-                let problem = "has an invalid endpoint; write it as in endpoint=https://host:6443";
-                let endpoint = Endpoint::parse(&endpoint).ok_or_else(|| invalid(STORE, problem))?;
-                Cluster::Server { endpoint, ca, token_file }
-            }
+            (None, Some(endpoint)) => Cluster::Server { endpoint, ca, token_file },
             (Some(_), Some(_)) => return Err(invalid(STORE, "has both context and endpoint")),
         };
         let prefix = prefix.unwrap_or_default();

@@ -48,9 +48,13 @@ fn serve(respond: impl Fn(&str) -> String + Send + Sync + 'static) -> SocketAddr
 
 /// Sends `request` to `server`, and returns the response.
 fn forward(server: SocketAddr, request: &str) -> String {
-    let mut stream = TcpStream::connect(server).expect("the server runs");
-    stream.write_all(request.as_bytes()).expect("the server reads");
-    read_message(&stream).expect("the server responds")
+    let exchange = |mut stream: TcpStream| {
+        stream.write_all(request.as_bytes()).ok()?;
+        read_message(&stream)
+    };
+    // A client's background requests can outlive the server.
+    let forwarded = TcpStream::connect(server).ok().and_then(exchange);
+    forwarded.unwrap_or_else(|| response("502 Bad Gateway", ""))
 }
 
 fn response(status: &str, body: &str) -> String {

@@ -1,7 +1,7 @@
 //! S3-compatible servers, and their flaws.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use leasehold::raw::default_env;
 use leasehold::{ErrorKind, Name, block_on};
@@ -21,6 +21,7 @@ pub(super) const MINIO_CASES: &[Case] = cases![
     minio_is_never_swept,
     server_that_ignores_a_condition_is_refused,
     throttling_is_retried_within_the_wait,
+    new_client_waits_for_a_server_that_is_silent_at_first,
     missing_date_is_an_error,
     missing_bucket_and_wrong_region_show_the_fix,
     record_of_another_name_is_not_overwritten,
@@ -88,6 +89,21 @@ fn throttling_is_retried_within_the_wait(server: &AwsServer) {
     let error = block_on(client.lock("throttled").try_acquire()).expect_err("it does not wait");
     assert!(error.kind() == ErrorKind::StoreUnavailable && error.message().contains("SlowDown"));
     let _lease = block_on(client.lock("throttled").wait(TIMEOUT).into_future()).expect("a lease");
+}
+
+/// That is how one of several servers behaves if it is cut off from its database.
+fn new_client_waits_for_a_server_that_is_silent_at_first(server: &AwsServer) {
+    let address = server.address();
+    let is_first = AtomicBool::new(true);
+    let url = behind(server, move |request| {
+        if is_first.swap(false, Ordering::Relaxed) {
+            String::new()
+        } else {
+            forward(address, request)
+        }
+    });
+    let client = connect(&url);
+    let _lease = block_on(client.lock("silent").wait(TIMEOUT).into_future()).expect("a lease");
 }
 
 fn missing_date_is_an_error(server: &AwsServer) {

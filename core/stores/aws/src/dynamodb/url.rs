@@ -9,7 +9,7 @@ use leasehold_engine::raw::{Env, OpenContext, ParsedUrl, Store};
 use leasehold_record::{RecordBackend, RecordStore, Settings};
 
 use super::backend::DynamoDbBackend;
-use crate::options::{AwsOptions, region_from_variables, split};
+use crate::options::{AwsOptions, endpoint_of, region_from_variables, split};
 
 const STORE: &str = "dynamodb";
 const MAX_PREFIX_BYTES: usize = 256;
@@ -31,9 +31,10 @@ impl DynamoDbUrl {
         if !matches!(url.path(), "" | "/") {
             return Err(invalid(STORE, "has a path; for a prefix of the names, write prefix="));
         }
+        let endpoint = endpoint_of(&url, STORE)?;
         let names = ["prefix", "region", "endpoint", "profile", "ca", "clock_skew"];
         let [prefix, values @ ..] = parameters(&url, STORE, names)?;
-        let options = AwsOptions::parse(&url, STORE, values)?;
+        let options = AwsOptions::parse(&url, STORE, endpoint, values)?;
         let prefix = prefix.unwrap_or_default();
         if prefix.len() > MAX_PREFIX_BYTES {
             let problem = format!("has a prefix of more than {MAX_PREFIX_BYTES} bytes");

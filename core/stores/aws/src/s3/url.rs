@@ -9,7 +9,7 @@ use leasehold_engine::raw::{Env, OpenContext, ParsedUrl, Store};
 use leasehold_record::{RecordBackend, RecordStore};
 
 use super::backend::S3Backend;
-use crate::options::{AwsOptions, split};
+use crate::options::{AwsOptions, endpoint_of, split};
 
 const STORE: &str = "s3";
 const MAX_PREFIX_BYTES: usize = 512;
@@ -27,9 +27,10 @@ impl S3Url {
     /// Parses the URL. An error names the invalid part, and contains no credentials.
     pub fn parse(text: &str) -> Result<Self> {
         let (url, bucket) = split(text, STORE, "bucket")?;
+        let endpoint = endpoint_of(&url, STORE)?;
         let values =
             parameters(&url, STORE, ["region", "endpoint", "profile", "ca", "clock_skew"])?;
-        let options = AwsOptions::parse(&url, STORE, values)?;
+        let options = AwsOptions::parse(&url, STORE, endpoint, values)?;
         if bucket.ends_with("--x-s3") {
             return Err(invalid(STORE, "names a directory bucket; use a general purpose bucket"));
         }
