@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { createHook } from "node:async_hooks";
 import { createRequire } from "node:module";
 import { type TestContext, test } from "node:test";
-import { getHeapStatistics } from "node:v8";
 
 import { InvalidInputError, Owner, connect } from "leasehold";
+
+import { runScript } from "./helpers.mjs";
 
 /** Returns the JSON texts that `work` encodes or parses. */
 async function jsonOf(t: TestContext, work: () => Promise<unknown>): Promise<string[]> {
@@ -48,28 +49,38 @@ test("a cycle uses no JSON", async (t) => {
   assert.deepEqual(await jsonOf(t, () => cycles(2)), []);
 });
 
-test("a cycle creates no native object, and leaves no entry in the native table", async () => {
+test("a cycle leaves no entry in the native table", async () => {
   await using client = connect("memory://");
-  // Node creates a native object for each signal.
-  const signal = AbortSignal.abort();
-  const cycles = async (count: number): Promise<unknown[]> => {
-    const leases = [];
-    for (let round = 0; round < count; round += 1) {
-      leases.push(await client.withLock("a", (lease) => [lease, lease.fencingToken]));
-      const reader = await client.rwlock("b").read().acquire();
-      leases.push(reader, await reader.release());
-      await assert.rejects(client.acquire("a", { signal }));
-    }
-    return leases;
+  const cycle = async (): Promise<void> => {
+    await client.withLock("a", (lease) => lease.fencingToken);
+    await (await client.rwlock("b").read().acquire()).release();
+    await assert.rejects(client.acquire("a", { signal: AbortSignal.abort() }));
   };
-  await cycles(1);
+  await cycle();
   const entries = nativeEntries();
-  // Node-API keeps a global handle of at least 16 bytes for each object that it wraps.
-  const handleBytes = getHeapStatistics().used_global_handles_size;
-  const leases = await cycles(1000);
-  const growth = getHeapStatistics().used_global_handles_size - handleBytes;
-  assert.ok(growth < 1000, `${growth} bytes for ${leases.length} results`);
+  for (let round = 0; round < 100; round += 1) await cycle();
   assert.ok(nativeEntries() <= entries, `${nativeEntries()} entries`);
+});
+
+// Node-API keeps a global handle of at least 16 bytes for each object that it wraps. So does the
+// test runner for each promise, and this therefore runs in another process.
+test("a cycle creates no native object", async () => {
+  const { out, err } = await runScript(`
+    import { getHeapStatistics } from "node:v8";
+    import { connect } from "leasehold";
+    const [client, leases] = [connect("memory://"), []];
+    async function handleBytesAfter(rounds) {
+      while (rounds--) {
+        leases.push(await client.withLock("a", (lease) => [lease, lease.fencingToken]));
+        const reader = await client.rwlock("b").read().acquire();
+        leases.push(reader, await reader.release());
+      }
+      return getHeapStatistics().used_global_handles_size;
+    }
+    const before = await handleBytesAfter(1);
+    console.log((await handleBytesAfter(1000)) - before);
+  `);
+  assert.ok(Number.parseInt(out) < 1000, `${out} bytes for 2,000 leases; ${err}`);
 });
 
 test("a released lease answers for itself, whichever lease came after it", async () => {
