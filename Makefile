@@ -22,7 +22,7 @@ test-store: test-behaviour-at-url ## Run the tests that every store must pass on
 check: preflight-check ## Check formatting, lints, types, documentation and licences
 	@$(call summarize,checks)
 
-fix: fix-rust fix-python fix-node ## Format the code, and apply lint suggestions
+fix: fix-rust fix-python fix-node fix-go ## Format the code, and apply lint suggestions
 
 docs: build-site ## Build the documentation site and the API references into target/site
 

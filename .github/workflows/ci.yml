@@ -64,4 +64,4 @@ jobs:
       - uses: ./.github/actions/toolchains
       # Many of the other Rust tests use Linux's /proc.
       - run: make test-rust TESTS="--lib --test api --test contract"
-      - run: make test-python test-node test-kotlin test-swift SERVERS=
+      - run: make test-python test-node test-kotlin test-swift test-go SERVERS=

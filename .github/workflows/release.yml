@@ -85,10 +85,10 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { runner: ubuntu-24.04, packages: cli wheel sdist npm wasm jar swift crate }
-          - { runner: ubuntu-24.04-arm, packages: cli wheel npm jar swift }
-          - { runner: macos-15-intel, packages: cli wheel npm jar swift }
-          - { runner: macos-15, packages: cli wheel npm jar swift }
+          - { runner: ubuntu-24.04, packages: cli wheel sdist npm wasm jar swift go c crate }
+          - { runner: ubuntu-24.04-arm, packages: cli wheel npm jar swift go c }
+          - { runner: macos-15-intel, packages: cli wheel npm jar swift go c }
+          - { runner: macos-15, packages: cli wheel npm jar swift go c }
     runs-on: ${{ matrix.runner }}
     steps:
       - uses: actions/checkout@v5
@@ -217,7 +217,7 @@ jobs:
           MAVEN_PASSWORD: ${{ secrets.MAVEN_PASSWORD }}
           MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
 
-  # The command and the Swift packages have no registry. The AAR is not in one until it has been run on a device.
+  # The command, the C library and the Swift and Go packages have no registry. The AAR is not in one until it has been run on a device.
   archives:
     if: github.event_name == 'push'
     needs: [test, test-musl, test-windows, android, apple]
@@ -229,6 +229,6 @@ jobs:
         with: { name: dist, path: dist }
       - uses: actions/download-artifact@v5
         with: { pattern: mobile-*, path: dist/mobile, merge-multiple: true }
-      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --generate-notes dist/{cli,swift,mobile}/*
+      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --generate-notes dist/{cli,swift,go,c,mobile}/*
         env:
           GH_TOKEN: ${{ github.token }}

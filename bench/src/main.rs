@@ -30,7 +30,7 @@ struct Arguments {
     /// The duration of one measurement, in milliseconds.
     #[arg(long, default_value_t = 500)]
     millis: u64,
-    /// Measures only these stores in the tables `stores` and `contention`, for example `etcd,MySQL`.
+    /// Measures only these stores or languages, for example `etcd,MySQL,Node`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// The tables to print. The default is all of them.
@@ -39,9 +39,9 @@ struct Arguments {
 }
 
 impl Arguments {
-    fn includes(&self, store: &str) -> bool {
-        let store = store.trim_end_matches(" with fsync");
-        self.only.is_empty() || self.only.iter().any(|name| name.eq_ignore_ascii_case(store))
+    fn includes(&self, label: &str) -> bool {
+        let label = label.trim_end_matches(" with fsync");
+        self.only.is_empty() || self.only.iter().any(|name| name.eq_ignore_ascii_case(label))
     }
 }
 
@@ -74,6 +74,7 @@ const LOCKS: &[Group] = &[
         ],
     ),
     ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
+    ("Go", Worker::go, &["leasehold", "redsync"]),
     ("Swift", Worker::swift, &["leasehold"]),
     ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
 ];
@@ -148,7 +149,7 @@ fn compare(
     arguments: &Arguments,
 ) -> Result<()> {
     println!("| {unit} per second | | {COLUMNS} | server µs each |\n|---|---|--:|--:|--:|--:|--:|");
-    for &(label, start, implementations) in groups {
+    for &(label, start, implementations) in groups.iter().filter(|it| arguments.includes(it.0)) {
         let Ok(mut run) = start().inspect_err(|error| eprintln!("skipped {label}: {error}")) else {
             continue;
         };

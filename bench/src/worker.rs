@@ -40,6 +40,10 @@ impl Worker {
         Self::start(&mut Command::new(swift_program("bench-worker")))
     }
 
+    pub(crate) fn go() -> Result<Runner> {
+        Self::start(Command::new("go").args(["run", "-C", "bench/workers/go", "."]))
+    }
+
     pub(crate) fn jvm() -> Result<Runner> {
         let libraries = std::fs::read_to_string(root().join("bindings/kotlin/target/classpath"))?;
         let classpath =

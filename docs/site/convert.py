@@ -10,6 +10,7 @@ TAB_LABELS = {
     "js": "Node",
     "kotlin": "Kotlin",
     "java": "Java",
+    "go": "Go",
     "swift": "Swift",
     "rust": "Rust",
     "sh": "Shell",

@@ -121,6 +121,23 @@ def java(samples: list[Sample], directory: Path) -> list[Command]:
     ]
 
 
+def go(samples: list[Sample], directory: Path) -> list[Command]:
+    """The samples are packages of one program, because each executable embeds the library."""
+    package = ROOT / "bindings/go"
+    require("go", package / ".build")
+    for sample in samples:
+        code = padded(sample).replace("package main", f"package {sample.identifier}")
+        write(directory / sample.identifier / "main.go", code + "func Run() { main() }\n")
+    imports = "".join(f'import "samples/{s.identifier}"\n' for s in samples)
+    runs = "".join(f'"{s.identifier}": {s.identifier}.Run,' for s in samples)
+    main = f"func main() {{ map[string]func(){{{runs}}}[os.Args[1]]() }}"
+    write(directory / "main.go", f'package main\nimport "os"\n{imports}{main}')
+    write(directory / "go.mod", f"module samples\nreplace leasehold => {package}\n")
+    shutil.copy(package / "go.sum", directory)
+    run_tool("env", "CGO_ENABLED=0", "go", "build", "-C", directory, "-mod=mod", "-o", "samples")
+    return [[directory / "samples", sample.identifier] for sample in samples]
+
+
 def swift(samples: list[Sample], directory: Path) -> list[Command]:
     """Each sample's top-level code becomes a function, so it cannot declare an extension."""
     require("swift", ROOT / "bindings/swift/.build/debug/Modules")
@@ -164,5 +181,5 @@ def rust(samples: list[Sample], directory: Path) -> list[Command]:
 
 #: Each function builds its samples in a directory, and returns one command for each.
 BUILDERS: dict[str, Callable[[list[Sample], Path], list[Command]]] = {
-    builder.__name__: builder for builder in (python, js, kotlin, java, swift, rust)
+    builder.__name__: builder for builder in (python, js, kotlin, java, go, swift, rust)
 }

@@ -25,7 +25,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
-LANGUAGES = ("python", "js", "kotlin", "java", "swift", "rust")
+LANGUAGES = ("python", "js", "kotlin", "java", "go", "swift", "rust")
 
 _BLOCK = re.compile(
     r"^(?: *<!-- *(?P<comment>[^\n]*?) *-->\n)?"

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use contender::Program;
-use leasehold_testkit_base::{Language, swift_program};
+use leasehold_testkit_base::{Language, go_program, swift_program};
 use redis::Redis;
 use scenario::{DemoError, Scenario};
 use screen::Screen;
@@ -106,10 +106,10 @@ fn programs() -> Result<Vec<Program>, String> {
     ])
 }
 
-/// The languages that take part if they are built. `make demo` builds only Node's package, because
-/// the others need large downloads.
-const OPTIONAL_LANGUAGES: [Language; 4] =
-    [Language::Node, Language::Kotlin, Language::Swift, Language::Wasm];
+/// The languages that take part if they are built. `make demo` builds only Node's and Go's packages,
+/// because the others need large downloads.
+const OPTIONAL_LANGUAGES: [Language; 5] =
+    [Language::Node, Language::Kotlin, Language::Swift, Language::Go, Language::Wasm];
 
 /// Returns the contender of an optional language, or the reason why it is unavailable.
 fn optional_program(language: Language) -> Result<Program, String> {
@@ -117,6 +117,7 @@ fn optional_program(language: Language) -> Result<Program, String> {
     let contender = match language {
         Language::Kotlin => "demo.ContenderKt".into(),
         Language::Swift => swift_program("demo-contender").into_os_string(),
+        Language::Go => go_program("demo-contender").into_os_string(),
         _ => Path::new(env!("CARGO_MANIFEST_DIR")).join("contender.mjs").into_os_string(),
     };
     let built = std::env::current_exe().map_err(|cause| cause.to_string())?;

@@ -1,4 +1,4 @@
-# The environment and the $options with which cargo builds the command and the three native libraries.
+# The environment and the $options with which cargo builds the command and the four native libraries.
 # shellcheck shell=bash disable=SC2034,SC2154
 export PROTOC=$tools/protoc
 # The extension module uses the stable ABI, so it needs no interpreter.
@@ -7,4 +7,4 @@ export CARGO_ZIGBUILD_PYTHON_PATH=$tools/python
 export ZIG_GLOBAL_CACHE_DIR=$root/target/zig CARGO_ZIGBUILD_CACHE_DIR=$root/target/zig
 
 options=(--locked --features "etcd,zookeeper-tls")
-options+=(-p leasehold-cli -p leasehold-python -p leasehold-node -p leasehold-uniffi)
+options+=(-p leasehold-cli -p leasehold-python -p leasehold-node -p leasehold-uniffi -p leasehold-c)

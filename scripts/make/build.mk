@@ -45,21 +45,22 @@ build-rust: preflight $(VENV)/ready
 DEMO_PACKAGES := $(TESTED) --exclude leasehold-testkit
 DEMO_TARGETS := --lib --examples $(addprefix --bin ,leasehold demo demo-contender oracle-step)
 .PHONY: build-demo compile-demo
-build-demo: preflight $(VENV)/ready ## Build only what the demo runs: the command, and the Python and Node packages
+build-demo: preflight $(VENV)/ready ## Build only what the demo runs: the command, and the Python, Node and Go packages
 	@$(call together,compile-demo,node/node_modules/ready)
-	@$(SUBMAKE) place-python place-node PROFILE=dev
+	@$(SUBMAKE) place-python place-node place-go PROFILE=dev
 compile-demo:
 	cargo build $(DEMO_PACKAGES) $(DEMO_TARGETS)
 
 .PHONY: build-languages compile-languages
-build-languages: compile-languages place-python place-node place-kotlin place-wasm place-swift ## Build every package whose tools are available
+build-languages: compile-languages place-python place-node place-kotlin place-wasm place-swift place-go ## Build every package whose tools are available
 compile-languages: preflight $(VENV)/ready
 	cargo build $(WORKSPACE) --lib --examples $(addprefix --bin ,leasehold-bindgen leasehold-wasm-bindgen rust-peer)
 
 .PHONY: stubs
-stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi
+stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi, and the C header
 	cargo build $(WORKSPACE) --examples --bin stubs
 	$(PROGRAMS)/stubs
+	LEASEHOLD_WRITE_HEADER=1 cargo test $(WORKSPACE) --test header
 
 # The next targets build one package, and fail if its tools are missing.
 
@@ -68,7 +69,7 @@ PROFILE ?= dev
 NATIVE = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 CARGO_BUILD = cargo build --profile $(PROFILE)
 
-.PHONY: python build-node build-kotlin build-wasm build-swift
+.PHONY: python build-node build-kotlin build-wasm build-swift build-c build-go
 python: preflight $(VENV)/ready ## Build the Python package into the virtual environment (PROFILE=release)
 	$(CARGO_BUILD) $(FEATURES) -p leasehold-python
 	@$(SUBMAKE) place-python
@@ -93,10 +94,17 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 	$(CARGO_BUILD) $(FEATURES) -p leasehold-uniffi -p leasehold-bindgen
 	@$(SUBMAKE) place-swift
 
+build-c: preflight $(VENV)/ready ## Build the shared and the static C library
+	$(CARGO_BUILD) $(FEATURES) -p leasehold-c
+
+build-go: ## Build the Go package
+	@$(TOOLCHAIN) go
+	@$(SUBMAKE) build-c place-go
+
 # The next targets make a package from what cargo has put into $(NATIVE). If the package's tools are
 # missing, they print the reason and skip it.
 
-.PHONY: place-python place-node place-kotlin place-wasm place-swift
+.PHONY: place-python place-node place-kotlin place-wasm place-swift place-go
 place-python:
 	@python/scripts/place $(NATIVE) $(VENV)
 
@@ -127,3 +135,6 @@ place-wasm: bindings/wasm/node_modules/ready
 
 place-swift:
 	@if $(TOOLCHAIN) swift; then bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); fi
+
+place-go:
+	@if $(TOOLCHAIN) go; then $(GO) build $(NATIVE); fi

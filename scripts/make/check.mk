@@ -2,7 +2,8 @@
 
 # The first list keeps cargo busy, and the second downloads and runs the other tools.
 CARGO_CHECKS := check-format check-lints check-docs check-wasm32
-OTHER_CHECKS := check-mutants check-scripts check-workflows check-tooling check-licenses check-python check-frameworks-python check-node
+OTHER_CHECKS := check-mutants check-scripts check-workflows check-tooling check-licenses check-python check-frameworks-python check-node \
+  check-go
 # Each of these checks most dependencies again, so `make test-extra` runs them instead of `make check`.
 EXTRA_CHECKS := check-features check-windows check-apple
 .PHONY: checks preflight-check $(CARGO_CHECKS) $(OTHER_CHECKS) $(EXTRA_CHECKS) check-stubs
@@ -51,10 +52,10 @@ check_target = $(SUITE) run $1 --needs '$(TOOLCHAIN) rust $2' -- \
   cargo clippy --target $2 $(addprefix -p leasehold-,$3) -- -D warnings
 
 check-windows: preflight-check ## Type-check for Windows
-	@$(call check_target,windows,x86_64-pc-windows-gnu,cli python node uniffi)
+	@$(call check_target,windows,x86_64-pc-windows-gnu,cli python node uniffi c)
 
 check-apple: preflight-check ## Type-check for macOS
-	@$(call check_target,apple,aarch64-apple-darwin,cli python node uniffi)
+	@$(call check_target,apple,aarch64-apple-darwin,cli python node uniffi c)
 
 # `make test-platforms` runs this.
 .PHONY: check-mobile
@@ -96,6 +97,9 @@ check-node: node/node_modules/ready ## Check the types and formatting of the Typ
 	  npm run --silent --prefix node build; \
 	  npm run --silent --prefix node check'
 
+check-go: ## Check the formatting and the lints of the Go code
+	@$(SUITE) run go-lints --needs '$(TOOLCHAIN) go' -- $(GO) check
+
 check-licenses: ## Check the licences and sources of the Rust dependencies against deny.toml
 	@$(SUITE) run licenses --needs '$(FETCH_TOOL) cargo-deny' -- \
 	  $(TOOLS)/cargo-deny/bin/cargo-deny --locked check licenses bans sources
@@ -113,12 +117,12 @@ check-workflows: ## Check the GitHub workflows
 	@$(WITH_LINTERS) $(SUITE) run actionlint --needs '$(call need_linter,actionlint)' -- actionlint .github/workflows/*.yml
 
 SCRIPT_DIRS := .ci scripts docs/site packaging packaging/build packaging/test examples testkit/contenders \
-  $(addsuffix /scripts,python node bindings/kotlin bindings/swift)
+  $(addsuffix /scripts,python node bindings/kotlin bindings/swift bindings/go) bindings/c/tests
 SCRIPTS = $(shell grep -lsE '^(.!.*[ /](ba)?sh$$|. shellcheck shell=)' $(wildcard $(addsuffix /*,$(SCRIPT_DIRS))))
 check-scripts: ## Check the shell scripts
 	@$(WITH_LINTERS) $(SUITE) run shellcheck --needs '$(call need_linter,shellcheck)' -- shellcheck --severity=warning $(SCRIPTS)
 
-.PHONY: fix-rust fix-python fix-node
+.PHONY: fix-rust fix-python fix-node fix-go
 fix-rust: preflight-check $(VENV)/ready
 	cargo fmt --all
 	cargo clippy $(WORKSPACE) $(CLIPPY_TARGETS) --fix --allow-dirty --allow-staged
@@ -128,3 +132,6 @@ fix-python: $(VENV)/for-check
 
 fix-node: node/node_modules/ready
 	@if $(TOOLCHAIN) node node; then npm run --silent --prefix node fix; fi
+
+fix-go:
+	@if $(TOOLCHAIN) go; then $(GO) format; fi

@@ -21,7 +21,7 @@ demo-flash-sale: preflight ## Chart four designs of a flash sale, then kill and 
 run-bench: PROFILE := dist
 run-bench: preflight server-redis servers peers $(VENV)/for-bench
 	$(CARGO_BUILD) $(WORKSPACE) --lib --bin bench --bin leasehold-bindgen --bin leasehold-wasm-bindgen
-	@$(SUBMAKE) place-python place-node place-kotlin place-wasm place-swift PROFILE=$(PROFILE) WASM_PROFILE=wasm
+	@$(SUBMAKE) place-python place-node place-kotlin place-wasm place-swift place-go PROFILE=$(PROFILE) WASM_PROFILE=wasm
 	$(NATIVE)/bench $(ARGS)
 
 bench-chart: $(VENV)/for-bench ## Draw the benchmark's charts from the tables in bench/README.md

@@ -1,7 +1,7 @@
 ##@ Documentation
 
 CARGO_DOC := env RUSTDOCFLAGS=-Dwarnings cargo doc $(WORKSPACE) --no-deps --lib --examples \
-  $(addprefix --exclude leasehold-,python node uniffi wasm)
+  $(addprefix --exclude leasehold-,python node uniffi c wasm)
 SITE_TOOLS := .cache/site/ready docs/site/node_modules/ready
 
 .cache/site/ready: docs/site/requirements.txt

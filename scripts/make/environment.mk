@@ -78,6 +78,7 @@ endif
 
 SUITE := scripts/suite
 TOOLCHAIN := scripts/toolchain
+GO := bindings/go/scripts/go
 FETCH_SERVER := scripts/servers $(LEASEHOLD_SERVERS)
 FETCH_TOOL := scripts/servers $(TOOLS)
 SUBMAKE := $(MAKE) --no-print-directory

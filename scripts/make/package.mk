@@ -2,7 +2,7 @@
 
 # The Rust targets to package for, and the packages: the names of the scripts in packaging/build and packaging/test.
 TARGETS ?= $(shell rustc --print host-tuple | sed '/-gnu$$/{p;s/gnu$$/musl/;}')
-PACKAGES ?= cli wheel sdist npm wasm jar swift crate
+PACKAGES ?= cli wheel sdist npm wasm jar swift go c crate
 
 .cache/packaging/ready: packaging/build/requirements.txt
 	$(create_venv)
@@ -34,6 +34,7 @@ test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready nod
 	@[ -d dist ] || { echo "there are no packages to test: run \`make package\` first" >&2; exit 1; }
 	@$(FETCH_SERVER) redis
 	$(if $(filter swift,$(PACKAGES)),@$(TOOLCHAIN) swift)
+	$(if $(filter go,$(PACKAGES)),@$(TOOLCHAIN) go)
 	@$(call summarize,$(addprefix test-package-,$(PACKAGES)))
 
 test-package-%:
@@ -50,7 +51,7 @@ test-platforms: platform-packages ## Test the packages for Windows, ARM and free
 platform-packages: .cache/packaging-test/ready
 	@$(FETCH_SERVER) redis
 	@$(FETCH_TOOL) wine windows qemu arm64 python314t
-	@$(SUBMAKE) package PACKAGES="cli wheel npm jar" TARGETS="x86_64-unknown-linux-gnu $(EMULATED_TARGETS)"
+	@$(SUBMAKE) package PACKAGES="cli wheel npm jar go" TARGETS="x86_64-unknown-linux-gnu $(EMULATED_TARGETS)"
 
 test-platform-%:
 	@$(SUITE) run $* -- packaging/test/platform $*

@@ -16,7 +16,7 @@ soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each loc
 	cargo test --release $(WORKSPACE) --test api -- --show-output model:: $(ARGS)
 
 soak-bindings: rest-set-up ## Test the bindings on every store, with full iteration counts
-	@TIER=all $(call together,test-python test-node,test-kotlin test-wasm test-swift,$(REST_SET_UP))
+	@TIER=all $(call together,test-python test-node,test-kotlin test-wasm test-swift test-go,$(REST_SET_UP))
 
 # The clients use the wheel from `make package`, in an environment of their own.
 WHEEL_VENV := $(CURDIR)/.cache/cluster-faults

@@ -21,7 +21,7 @@ basic-suites: basic-set-up
 
 BINDINGS := test-python test-node test-kotlin test-wasm test-swift
 # The two lists take about equally long.
-REST_FIRST := test-rust-shared test-simulate test-demo test-ops test-dashboard
+REST_FIRST := test-rust-shared test-simulate test-demo test-ops test-dashboard test-c test-go
 REST_SECOND := $(BINDINGS) test-samples $(addprefix test-frameworks-,python node jvm)
 rest-suites: rest-set-up
 	@TIER=rest $(call together,$(REST_FIRST),$(REST_SECOND),$(REST_SET_UP)) || code=$$?; \
@@ -34,7 +34,7 @@ extra-suites:
 # Set-up: the compiler runs while the downloads do. Large downloads belong here, because unpacking
 # them during the tests would keep the disk busy and cause timeouts.
 
-LANGUAGES_SET_UP := compile-languages place-wasm place-kotlin place-swift
+LANGUAGES_SET_UP := compile-languages place-wasm place-kotlin place-swift place-go
 REST_SET_UP := basic-set-up rest-set-up servers peers chromium $(LANGUAGES_SET_UP)
 
 BASIC_DOWNLOADS := server-redis $(VENV)/for-test node/node_modules/ready
@@ -118,7 +118,7 @@ test-python: $(TIER_SET_UP) ## Test the Python package (ARGS="-k fork")
 test-node: $(TIER_SET_UP) ## Test the Node package (ARGS="lock exit")
 	@$(SUITE) run node$(TIER_SUFFIX) --needs '$(TOOLCHAIN) node node' -- $(IN_TIER) npm test --silent --prefix node $(ARGS)
 
-# Every language that has been built takes part, so `rest` adds Kotlin, Swift and WebAssembly.
+# Every language that has been built takes part, so `rest` adds Kotlin, Swift, Go and WebAssembly.
 test-demo: $(TIER_SET_UP)
 	@$(SUITE) run demo$(TIER_SUFFIX) -- $(PROGRAMS)/demo
 
@@ -138,7 +138,7 @@ require-url:
 
 ##@ Suites of `make test-rest`
 
-.PHONY: test-kotlin test-wasm test-swift
+.PHONY: test-kotlin test-wasm test-swift test-c test-go
 test-kotlin: basic-set-up servers compile-languages place-kotlin ## Test the Kotlin package (ARGS=-Dtest=LossTest)
 	@$(SUITE) run kotlin --needs '$(TOOLCHAIN) kotlin' --absent 2 -- $(MAVEN) surefire:test $(ARGS)
 
@@ -153,6 +153,12 @@ test-wasm: basic-set-up compile-languages place-wasm chromium ## Test the WebAss
 
 test-swift: basic-set-up compile-languages place-swift ## Test the Swift package
 	@$(SUITE) run swift --needs '$(TOOLCHAIN) swift' -- bindings/swift/scripts/swift test $(ARGS)
+
+test-c: compile-languages ## Test the C library, also under AddressSanitizer
+	@$(SUITE) run c -- bindings/c/tests/run $(PROGRAMS)
+
+test-go: basic-set-up compile-languages place-go ## Test the Go package and its gocron example, with the race detector (ARGS="-run Loss")
+	@$(SUITE) run go --needs '$(TOOLCHAIN) go' -- $(GO) test $(ARGS)
 
 .PHONY: test-samples test-ops test-dashboard
 test-samples: rest-set-up ## Run the code samples under docs/ (ARGS="-k 'tutorial and python'")

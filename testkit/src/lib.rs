@@ -29,7 +29,7 @@ mod virtual_time;
 mod writer_lock;
 
 pub use fenced_resource::FencedResource;
-pub use leasehold_testkit_base::{Language, Runner, binary, oracle, swift_program};
+pub use leasehold_testkit_base::{Language, Runner, binary, go_program, oracle, swift_program};
 pub use manual_clock::ManualClock;
 pub use manual_poller::ManualPoller;
 pub use process::Process;

@@ -1,5 +1,5 @@
 name: Toolchains
-description: Installs the oldest supported Rust, Python, Node and Java, and Redis. The make targets do all other set-up.
+description: Installs the oldest supported Rust, Python, Node, Java and Go, and Redis. The make targets do all other set-up.
 runs:
   using: composite
   steps:
@@ -11,6 +11,8 @@ runs:
       with: { node-version: "20" }
     - uses: actions/setup-java@v5
       with: { distribution: temurin, java-version: "17" }
+    - uses: actions/setup-go@v6
+      with: { go-version: "1.26", cache: false }
     - if: runner.os == 'Linux'
       run: sudo apt-get update && sudo apt-get install --yes redis-server
       shell: bash

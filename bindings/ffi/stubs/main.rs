@@ -1,5 +1,6 @@
 //! Generates each language's record types and message encoders. Run it with `make stubs`.
 
+mod go;
 mod kotlin;
 mod model;
 mod python;
@@ -12,7 +13,7 @@ use model::Model;
 
 const NOTICE: &str = "Generated from bindings/ffi/src/features by `make stubs`. Do not edit.";
 
-fn files() -> [(PathBuf, String); 8] {
+fn files() -> [(PathBuf, String); 10] {
     let model = Model::collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     [
@@ -24,6 +25,8 @@ fn files() -> [(PathBuf, String); 8] {
         ("bindings/kotlin/src/main/kotlin/leasehold/Protocol.kt", kotlin::protocol(&model)),
         ("bindings/swift/Sources/Leasehold/Records.swift", swift::records(&model)),
         ("bindings/swift/Sources/Leasehold/Protocol.swift", swift::protocol(&model)),
+        ("bindings/go/records.go", go::records(&model)),
+        ("bindings/go/protocol.go", go::protocol(&model)),
     ]
     .map(|(path, text)| (root.join(path), text))
 }

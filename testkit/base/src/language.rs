@@ -24,6 +24,8 @@ pub enum Language {
     Kotlin,
     /// The Swift package, whose programs are native executables.
     Swift,
+    /// The Go package, whose programs are native executables.
+    Go,
     /// The WebAssembly package, run by Node. It does not support SQLite or etcd.
     Wasm,
 }
@@ -49,8 +51,16 @@ impl Runner {
 
 impl Language {
     /// All languages.
-    pub const ALL: [Self; 7] =
-        [Self::Rust, Self::Python, Self::Cli, Self::Node, Self::Kotlin, Self::Swift, Self::Wasm];
+    pub const ALL: [Self; 8] = [
+        Self::Rust,
+        Self::Python,
+        Self::Cli,
+        Self::Node,
+        Self::Kotlin,
+        Self::Swift,
+        Self::Go,
+        Self::Wasm,
+    ];
 
     /// Returns the name used in the `REQUIRE` environment variable.
     #[must_use]
@@ -62,6 +72,7 @@ impl Language {
             Self::Node => "node",
             Self::Kotlin => "kotlin",
             Self::Swift => "swift",
+            Self::Go => "go",
             Self::Wasm => "wasm",
         }
     }
@@ -77,9 +88,8 @@ impl Language {
             Self::Cli => Ok(Runner { path: "/bin/sh".into(), arguments: Vec::new() }),
             Self::Node => node(["node/dist/index.mjs", "node/binaries"], "build-node"),
             Self::Kotlin => kotlin(),
-            Self::Swift => require_exists(&swift_program("test-contender"))
-                .map(|()| Runner { path: "/usr/bin/env".into(), arguments: Vec::new() })
-                .map_err(|reason| format!("{reason}: `make build-swift`")),
+            Self::Swift => compiled(&swift_program("test-contender"), "build-swift"),
+            Self::Go => compiled(&go_program("test-contender"), "build-go"),
             Self::Wasm => node(
                 ["bindings/wasm/dist/generated", "bindings/wasm/node_modules/ioredis"],
                 "build-wasm",
@@ -112,6 +122,7 @@ impl Language {
             Self::Node => self.runner()?.command(scripts.join("contender.mjs")),
             Self::Kotlin => self.runner()?.command("contenders.ContenderKt"),
             Self::Swift => self.runner()?.command(swift_program("test-contender")),
+            Self::Go => self.runner()?.command(go_program("test-contender")),
             Self::Wasm if url.starts_with("redis:") => {
                 self.runner()?.command(scripts.join("contender.mjs"))
             }
@@ -148,6 +159,7 @@ impl Language {
             Self::Wasm if url.starts_with("redis:") => scripts.join("relay.mjs"),
             Self::Kotlin => "contenders.relay.RelayKt".into(),
             Self::Swift => swift_program("test-relay"),
+            Self::Go => go_program("test-relay"),
             Self::Rust | Self::Cli | Self::Wasm => return Err("it has no relay".to_owned()),
         };
         let mut command = self.runner()?.command(program);
@@ -169,6 +181,17 @@ fn python() -> Result<Runner, String> {
 #[must_use]
 pub fn swift_program(name: &str) -> PathBuf {
     repository().join("bindings/swift/.build/bin").join(name)
+}
+
+/// Returns the path of a program of the Go package.
+#[must_use]
+pub fn go_program(name: &str) -> PathBuf {
+    repository().join("bindings/go/.build").join(name)
+}
+
+fn compiled(program: &Path, target: &str) -> Result<Runner, String> {
+    require_exists(program).map_err(|reason| format!("{reason}: `make {target}`"))?;
+    Ok(Runner { path: "/usr/bin/env".into(), arguments: Vec::new() })
 }
 
 fn node(artifacts: [&str; 2], target: &str) -> Result<Runner, String> {

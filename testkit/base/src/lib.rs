@@ -8,4 +8,4 @@ mod language;
 pub mod oracle;
 
 pub use binaries::binary;
-pub use language::{Language, Runner, swift_program};
+pub use language::{Language, Runner, go_program, swift_program};

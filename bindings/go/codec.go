@@ -1,0 +1,41 @@
+package leasehold
+
+import "encoding/json"
+
+// Codec converts the values of a [Cache], and the input and the results of a [Saga], to and from bytes.
+// The default is JSON, which clients in other languages can read.
+type Codec interface {
+	Marshal(value any) ([]byte, error)
+	Unmarshal(data []byte, pointer any) error
+}
+
+type jsonCodec struct{}
+
+func (jsonCodec) Marshal(value any) ([]byte, error)        { return json.Marshal(value) }
+func (jsonCodec) Unmarshal(data []byte, pointer any) error { return json.Unmarshal(data, pointer) }
+
+func codecOrDefault(codec Codec) Codec {
+	if codec == nil {
+		return jsonCodec{}
+	}
+	return codec
+}
+
+// marshal never returns nil bytes, which would stand for no value.
+func marshal(codec Codec, value any) ([]byte, error) {
+	data, err := codec.Marshal(value)
+	return append([]byte{}, data...), err
+}
+
+// roundTrip returns the bytes to store, and the value as a reader will see it.
+func roundTrip[T any](codec Codec, value T) (data []byte, decoded T, err error) {
+	if data, err = marshal(codec, value); err == nil {
+		err = codec.Unmarshal(data, &decoded)
+	}
+	return data, decoded, err
+}
+
+// undecodableError marks a stored value that this process cannot read.
+type undecodableError struct{ error }
+
+func (e undecodableError) Unwrap() error { return e.error }

@@ -1,0 +1,59 @@
+package leasehold
+
+import "context"
+
+// DoubleBarrier is a reusable barrier that its parties enter and leave together.
+type DoubleBarrier struct {
+	lock    *Lock
+	parties int
+}
+
+// BarrierMember is the membership of a [DoubleBarrier]. Releasing it leaves without waiting for the others.
+type BarrierMember struct{ *Lease }
+
+// DoubleBarrier returns a barrier for up to 100 parties. [TTL] sets how long a member that has crashed still
+// counts as present.
+func (c *Client) DoubleBarrier(name string, parties int, options ...Option) *DoubleBarrier {
+	return &DoubleBarrier{c.Lock(name, options...), parties}
+}
+
+// Enter waits until all parties have arrived. If ctx ends first, the caller withdraws.
+func (b *DoubleBarrier) Enter(ctx context.Context) (*BarrierMember, error) {
+	m := msgEnterBarrier{Lock: b.lock.lockSpec(), Parties: b.parties}
+	ctx, m.Lock.Options.Wait = b.lock.boundWait(ctx)
+	lease, err := acquire(ctx, b.lock.handle, m)
+	if err != nil {
+		return nil, err
+	}
+	return &BarrierMember{lease}, nil
+}
+
+// With enters the barrier, calls fn, and leaves. If fn fails, it leaves without waiting for the other members.
+// A loss is handled as in [Lock.With].
+func (b *DoubleBarrier) With(ctx context.Context, fn func(context.Context, *BarrierMember) error) error {
+	member, err := b.Enter(ctx)
+	if err != nil {
+		return err
+	}
+	return member.run(ctx, func(ctx context.Context) error {
+		if err := fn(ctx, member); err != nil {
+			return err
+		}
+		return member.Leave(ctx)
+	})
+}
+
+// Leave leaves the barrier, and waits until all members have left or their leases have expired.
+//
+// The member has left even if ctx ends first, and can call it again to go on waiting. It fails with
+// [ErrLockLost] if the lease was lost, so that the others may have gone on without this member.
+func (m *BarrierMember) Leave(ctx context.Context) error {
+	defer m.stopWatchingIfEnded()
+	ctx, wait := boundWait(ctx, nil)
+	err := send(ctx, m.Lease, msgLeaveBarrier{Wait: wait})
+	if err != nil && ctx.Err() != nil && m.Held() {
+		_, loss := m.Release()
+		return joinLoss(loss, err)
+	}
+	return err
+}

@@ -1,0 +1,5 @@
+//go:build !linux && !leasehold_static
+
+package native
+
+var openCopy = openTemporaryCopy

@@ -1,0 +1,84 @@
+package native
+
+// The addresses of the library's functions, which bindings/c/include/leasehold.h documents.
+var (
+	abiVersion            uintptr
+	version               uintptr
+	bufferFree            uintptr
+	handleNew             uintptr
+	handleFree            uintptr
+	handleOpen            uintptr
+	handleStart           uintptr
+	handleAcquire         uintptr
+	handleLock            uintptr
+	handleTryLock         uintptr
+	handleSubscribe       uintptr
+	handleJoin            uintptr
+	handleUnder           uintptr
+	operationFree         uintptr
+	operationNotify       uintptr
+	operationTakeResponse uintptr
+	operationTakeLease    uintptr
+	operationTakeStatus   uintptr
+	operationCancel       uintptr
+	leaseFree             uintptr
+	leaseRelease          uintptr
+	leaseHandle           uintptr
+	leasePart             uintptr
+	leaseName             uintptr
+	leaseFencingToken     uintptr
+	leaseIsHeld           uintptr
+	leaseAnyHeld          uintptr
+	leaseRemainingNs      uintptr
+	leaseLostReason       uintptr
+	leaseNotifyLost       uintptr
+	leaseSetScoped        uintptr
+	subscriptionFree      uintptr
+	subscriptionReady     uintptr
+	subscriptionTryNext   uintptr
+	queueNew              uintptr
+	queueDescriptor       uintptr
+	queueWait             uintptr
+	queueDrain            uintptr
+)
+
+var functions = map[string]*uintptr{
+	"leasehold_abi_version":             &abiVersion,
+	"leasehold_version":                 &version,
+	"leasehold_buffer_free":             &bufferFree,
+	"leasehold_handle_new":              &handleNew,
+	"leasehold_handle_free":             &handleFree,
+	"leasehold_handle_open":             &handleOpen,
+	"leasehold_handle_start":            &handleStart,
+	"leasehold_handle_acquire":          &handleAcquire,
+	"leasehold_handle_lock":             &handleLock,
+	"leasehold_handle_try_lock":         &handleTryLock,
+	"leasehold_handle_subscribe":        &handleSubscribe,
+	"leasehold_handle_join":             &handleJoin,
+	"leasehold_handle_under":            &handleUnder,
+	"leasehold_operation_free":          &operationFree,
+	"leasehold_operation_notify":        &operationNotify,
+	"leasehold_operation_take_response": &operationTakeResponse,
+	"leasehold_operation_take_lease":    &operationTakeLease,
+	"leasehold_operation_take_status":   &operationTakeStatus,
+	"leasehold_operation_cancel":        &operationCancel,
+	"leasehold_lease_free":              &leaseFree,
+	"leasehold_lease_release":           &leaseRelease,
+	"leasehold_lease_handle":            &leaseHandle,
+	"leasehold_lease_part":              &leasePart,
+	"leasehold_lease_name":              &leaseName,
+	"leasehold_lease_fencing_token":     &leaseFencingToken,
+	"leasehold_lease_is_held":           &leaseIsHeld,
+	"leasehold_lease_any_held":          &leaseAnyHeld,
+	"leasehold_lease_remaining_ns":      &leaseRemainingNs,
+	"leasehold_lease_lost_reason":       &leaseLostReason,
+	"leasehold_lease_notify_lost":       &leaseNotifyLost,
+	"leasehold_lease_set_scoped":        &leaseSetScoped,
+	"leasehold_subscription_free":       &subscriptionFree,
+	"leasehold_subscription_ready":      &subscriptionReady,
+	"leasehold_subscription_try_next":   &subscriptionTryNext,
+	"leasehold_queue_new":               &queueNew,
+	"leasehold_queue_descriptor":        &queueDescriptor,
+	"leasehold_queue_wait":              &queueWait,
+	"leasehold_queue_drain":             &queueDrain,
+}

@@ -1,0 +1,40 @@
+package leasehold
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync/atomic"
+
+	"leasehold/internal/native"
+)
+
+var customLogger atomic.Pointer[slog.Logger]
+
+// SetLogger sets the logger for all clients of the process. The default, and nil, is [slog.Default].
+//
+// A lost lease and a problem of which no caller is told are warnings. A fault that was handled is information.
+func SetLogger(logger *slog.Logger) { customLogger.Store(logger) }
+
+func logger() *slog.Logger { return cmp.Or(customLogger.Load(), slog.Default()) }
+
+var logLevels = map[logLevel]slog.Level{
+	logLevelDebug: slog.LevelDebug,
+	logLevelInfo:  slog.LevelInfo,
+	logLevelWarn:  slog.LevelWarn,
+	logLevelError: slog.LevelError,
+}
+
+func forwardLogs(root *native.Handle) error {
+	subscription, err := subscribe(root, msgLogs{})
+	if err != nil {
+		return err
+	}
+	go func() {
+		ctx := context.Background()
+		for event := range events[logEvent](ctx, subscription, nil) {
+			logger().Log(ctx, logLevels[event.Level], "leasehold: "+event.Message)
+		}
+	}()
+	return nil
+}
