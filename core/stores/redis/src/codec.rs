@@ -16,6 +16,10 @@ use redis::{RedisWrite, ToRedisArgs, Value};
 
 use super::error::{FOREIGN_NOTE, check, unexpected_reply};
 
+/// Tokens follow the server's clock, in microseconds. A smaller number is a flag or a count from a faulty
+/// transport, and must not pass for a grant.
+const MIN_FENCING_TOKEN: u64 = 1_000_000;
+
 pub(crate) fn encode_client(request: &AcquireRequest) -> String {
     ClientRecord::encode(&request.client_info, request.owner)
 }
@@ -104,7 +108,7 @@ pub(super) fn acquire_response(
     reply: &Value,
     poll_interval: impl Fn(bool, bool) -> Duration,
 ) -> Option<AcquireResponse> {
-    if let Some(fencing_token) = int(reply).filter(|token| *token > 0) {
+    if let Some(fencing_token) = int(reply).filter(|token| *token >= MIN_FENCING_TOKEN) {
         let granted_ttl = request.ttl + request.lock_delay;
         return Some(AcquireResponse::Granted { fencing_token, granted_ttl });
     }
