@@ -7,6 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"time"
 
 	"github.com/ebitengine/purego"
 
@@ -34,8 +36,11 @@ func openLibrary() (find func(name string) uintptr, err error) {
 	return find, nil
 }
 
+const copyPattern = "leasehold-go-*.dll"
+
 func openTemporaryCopy(library io.Reader) (find func(name string) uintptr, err error) {
-	file, err := os.CreateTemp("", "leasehold-*.dll")
+	removeOldCopies()
+	file, err := os.CreateTemp("", copyPattern)
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +54,17 @@ func openTemporaryCopy(library io.Reader) (find func(name string) uintptr, err e
 		return nil, err
 	}
 	return openFile(file.Name())
+}
+
+// removeOldCopies removes what earlier processes have left behind. A recent copy may be about to be loaded.
+func removeOldCopies() {
+	names, _ := fs.Glob(os.DirFS(os.TempDir()), copyPattern)
+	for _, name := range names {
+		path := filepath.Join(os.TempDir(), name)
+		if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > time.Minute {
+			_ = os.Remove(path)
+		}
+	}
 }
 
 func invoke(function uintptr, args ...uintptr) uintptr {
