@@ -59,6 +59,9 @@ pub struct Capabilities {
     pub tombstones: bool,
     /// The most locks that can be acquired in one atomic operation.
     pub max_atomic_batch: usize,
+    /// Whether the renewals of different locks are sent together. Otherwise each lock has its own
+    /// request and timeout.
+    pub batched_renewals: bool,
     /// The longest ttl or `min_hold`, if the store's URL limits it.
     pub max_ttl: Option<Duration>,
     /// Whether a lease ends by itself if it is not renewed. Otherwise it lasts as long as its
@@ -148,6 +151,7 @@ impl Capabilities {
             listing: true,
             tombstones: true,
             max_atomic_batch: usize::MAX,
+            batched_renewals: true,
             max_ttl: None,
             unrenewed_leases_expire: true,
             expiry_margin: Duration::ZERO,
@@ -199,6 +203,7 @@ impl Capabilities {
             listing: false,
             tombstones: false,
             max_atomic_batch: 1,
+            batched_renewals: true,
             max_ttl: None,
             unrenewed_leases_expire: true,
             expiry_margin: Duration::ZERO,

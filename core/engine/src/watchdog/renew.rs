@@ -343,8 +343,16 @@ fn batches(mut leases: Vec<Arc<LeaseState>>, now: BootTime) -> Vec<Vec<Arc<Lease
     };
     let mut batches = Vec::new();
     while let Some(first) = leases.first().map(|lease| key(lease)) {
-        let group: Vec<_> = leases.extract_if(.., |lease| key(lease) == first).collect();
-        batches.extend(group.chunks(MAX_BATCH).map(<[_]>::to_vec));
+        let is_batched = leases[0].store().capabilities().batched_renewals;
+        let mut group: Vec<_> = leases.extract_if(.., |lease| key(lease) == first).collect();
+        if is_batched {
+            batches.extend(group.chunks(MAX_BATCH).map(<[_]>::to_vec));
+        } else {
+            // A batch would time out as a whole if one of its requests did.
+            group.sort_by(|a, b| a.lease_ref().name.cmp(&b.lease_ref().name));
+            let by_lock = group.chunk_by(|a, b| a.lease_ref().name == b.lease_ref().name);
+            batches.extend(by_lock.map(<[_]>::to_vec));
+        }
     }
     batches
 }

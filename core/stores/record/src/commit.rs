@@ -8,8 +8,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env, Timestamp, record_if_reply};
 use leasehold_engine::{Error, ErrorKind, Result};
+use tokio::sync::Semaphore;
 
 use crate::clock::{StoreClock, from_micros, to_micros};
 use crate::local::LocalState;
@@ -29,8 +31,12 @@ pub(crate) struct Records {
     pub(crate) settings: Settings,
     pub(crate) local: LocalState,
     pub(crate) sweeper: Arc<Sweeper>,
-    /// When a listing last received a page. A long listing does not time out while pages arrive.
-    pub(crate) last_page_at: Mutex<BootTime>,
+    /// Limits the commits that read and then write. In a burst, each write would otherwise wait behind
+    /// all reads, and time out.
+    pub(crate) turns: Semaphore,
+    /// When a listing last received a page, or the queue for `turns` last advanced. Neither times out
+    /// while it makes progress.
+    pub(crate) last_progress_at: Mutex<BootTime>,
 }
 
 /// A state of a record, and the response that showed it.
@@ -129,6 +135,23 @@ impl Records {
     /// Applies `change` to a record, and returns its result once that is known to be true. It is called
     /// again after a conflict. With `assumed`, the first round writes without reading.
     pub(crate) async fn commit<T>(
+        &self,
+        key: &Key,
+        traffic: Traffic,
+        assumed: Option<Snapshot>,
+        change: impl FnMut(&mut Draft) -> Result<T>,
+    ) -> Result<T> {
+        // A holder's renewal or release does not wait behind new acquires.
+        let must_queue = traffic == Traffic::Requests && assumed.is_none();
+        let _turn = if must_queue { self.turns.acquire().await.ok() } else { None };
+        let result = self.run_rounds(key, traffic, assumed, change).await?;
+        if traffic == Traffic::Requests && self.turns.available_permits() == 0 {
+            *lock(&self.last_progress_at) = self.env.now();
+        }
+        Ok(result)
+    }
+
+    async fn run_rounds<T>(
         &self,
         key: &Key,
         traffic: Traffic,

@@ -34,7 +34,7 @@ impl Records {
                     Ok(self.scan(Kind::Lock, prefix, in_use).await?.into_keys().collect())
                 };
                 let read_all = move |names: Vec<Name>| {
-                    *lock(&self.last_page_at) = self.env.now();
+                    *lock(&self.last_progress_at) = self.env.now();
                     try_join_all(names.into_iter().map(read))
                 };
                 listing.page(&self.env, page, scan, (READ_BATCH, read_all)).await
@@ -54,7 +54,7 @@ impl Records {
         let mut cursor = None;
         loop {
             let page = self.backend.list(&query, cursor.as_deref()).await?;
-            *lock(&self.last_page_at) = self.env.now();
+            *lock(&self.last_progress_at) = self.env.now();
             let clock = StoreClock::of(&page, self.settings.clock_skew);
             for Stored { record, version } in page.value.records {
                 if !record.name().starts_with(prefix) {

@@ -17,6 +17,7 @@ use leasehold_engine::{
     BoxFuture, Capabilities, Error, ErrorKind, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, LockInfo, Name, Result, TokenSource,
 };
+use tokio::sync::Semaphore;
 
 use crate::clock::DATE_RESOLUTION;
 use crate::commit::Records;
@@ -27,6 +28,8 @@ use crate::{Key, RecordBackend, Settings, Traffic};
 
 /// The largest semaphore. All of its holders renew one record, and conflict with each other.
 pub const MAX_CAPACITY: u32 = 32;
+/// As many as the HTTP client has connections.
+const MAX_CONCURRENT_COMMITS: usize = 16;
 /// How long a lock's other requests wait for one whose caller has given up on it.
 const MAX_OVERRUN: Duration = Duration::from_secs(1);
 
@@ -66,7 +69,8 @@ impl RecordStore {
             backend,
             settings,
             local: Default::default(),
-            last_page_at: Default::default(),
+            turns: Semaphore::new(MAX_CONCURRENT_COMMITS),
+            last_progress_at: Default::default(),
         };
         let availability = Availability::new(env.clone());
         availability.set_connect_timeout(records.backend.login_timeout());
@@ -89,6 +93,7 @@ impl RecordStore {
         capabilities.kv = true;
         capabilities.listing = true;
         capabilities.tombstones = true;
+        capabilities.batched_renewals = false;
         // The writer and the reader each have a rounded `Date`.
         capabilities.expiry_margin = 2 * DATE_RESOLUTION + settings.clock_skew;
         capabilities
@@ -178,7 +183,7 @@ impl Store for RecordStore {
         let try_once = move || {
             let timeout = self.availability.response_timeout(wait.deadline);
             let send = self.try_once(request);
-            self.availability.request(BootTime::NEVER, timeout, BootTime::default, send)
+            self.availability.request(BootTime::NEVER, timeout, || self.last_response_at(), send)
         };
         Box::pin(self.waiters.acquire(&self.records.env, request, wait, try_once))
     }
@@ -267,7 +272,7 @@ impl Store for RecordStore {
     }
 
     fn last_response_at(&self) -> BootTime {
-        *lock(&self.records.last_page_at)
+        *lock(&self.records.last_progress_at)
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {

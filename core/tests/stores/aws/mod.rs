@@ -2,6 +2,7 @@
 
 mod credentials;
 mod dynamodb;
+mod load;
 mod s3;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -18,7 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
     let groups = [
         (AwsKind::SeaweedFs, s3::SEAWEEDFS_CASES),
         (AwsKind::Minio, &[s3::MINIO_CASES, credentials::CASES].concat()),
-        (AwsKind::Dynalite, dynamodb::CASES),
+        (AwsKind::Dynalite, &[dynamodb::CASES, load::CASES].concat()),
     ];
     let on_server = |(kind, cases): (AwsKind, &[Case])| {
         let server = Shared::new(kind.name(), move || AwsServer::start(kind));
