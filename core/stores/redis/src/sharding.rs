@@ -26,7 +26,7 @@ const READ_WITHOUT_KEY: &str = "return 'probe'";
 const VALUE: &str = "probe";
 /// The key outlives the probe only if the connection fails.
 const KEY_TTL_MS: u64 = 1000;
-/// How long a passed probe counts. A proxy can get a second shard while the connection stays open.
+/// How long a probe's result counts. A proxy can get a second shard while the connection stays open.
 const VALIDITY: Duration = Duration::from_secs(10);
 
 /// What one connection knows about its server.
@@ -34,6 +34,10 @@ const VALIDITY: Duration = Duration::from_secs(10);
 enum Knowledge {
     Unknown,
     Probing,
+    /// The server could not run the probe, and is spared the next one for a while.
+    Postponed {
+        until: BootTime,
+    },
     /// A script reaches all keys.
     OneShard {
         until: BootTime,
@@ -57,7 +61,8 @@ impl ShardingProbe {
 
     pub(super) fn allows_merging(&self, now: BootTime) -> bool {
         let mut knowledge = lock(&self.knowledge);
-        if matches!(*knowledge, Knowledge::OneShard { until } if until <= now) {
+        if matches!(*knowledge, Knowledge::OneShard { until } | Knowledge::Postponed { until } if until <= now)
+        {
             *knowledge = Knowledge::Unknown;
         }
         matches!(*knowledge, Knowledge::OneShard { .. })
@@ -102,15 +107,16 @@ impl ShardingProbe {
 
 fn conclude(endpoint: &Endpoint, replies: &[Value]) -> Knowledge {
     let found = replies.iter().filter(|reply| text(reply) == Some(VALUE)).count();
+    let until = endpoint.env.now() + VALIDITY;
     if found == ROUTES + 1 {
-        return Knowledge::OneShard { until: endpoint.env.now() + VALIDITY };
+        return Knowledge::OneShard { until };
     }
     // The key was deleted as planned, so it has not expired during a pause of the server.
     let has_lasted = replies.last() == Some(&Value::Int(1));
     let url = endpoint.config.redacted_url.clone();
     match replies.iter().find_map(Failure::of) {
         Some(Failure::ReadOnly | Failure::Busy | Failure::OutOfMemory | Failure::CannotPersist) => {
-            return Knowledge::Unknown;
+            return Knowledge::Postponed { until };
         }
         None if !has_lasted => return Knowledge::Unknown,
         None => endpoint.env.log(move || {

@@ -21,6 +21,7 @@ const CASES: &[Case<fn() -> Outcome>] = cases![
     sharding_proxy_with_resp3_gets_single_calls,
     proxy_that_routes_by_prefix_gets_single_calls,
     crossslot_turns_merging_off,
+    full_server_is_not_probed_for_each_call,
 ];
 const VERSION_CASES: &[super::VersionCase] =
     cases![merged_locks_fail_independently, merged_calls_to_a_replica_are_an_outage];
@@ -112,6 +113,20 @@ fn denied_key_fails_only_its_lock() -> Outcome {
     server.reset_stats();
     let _leases = hold_together(&client, &["job-3", "job-4"]);
     assert_eq!(server.commandstats()["evalsha"].0, 2, "later calls are not merged");
+    Ok(())
+}
+
+fn full_server_is_not_probed_for_each_call() -> Outcome {
+    let server = RedisServer::start(&setup())?;
+    let client = connect(&server.url());
+    let _lease = acquire(&client, "loads-the-script", LONG_TTL);
+    server.admin(&["CONFIG", "SET", "maxmemory", "1"]);
+    server.reset_stats();
+    for _ in 0..10 {
+        assert!(try_together(&client, &["first", "second"]).iter().all(Result::is_err));
+    }
+    let scripts = server.commandstats()["eval"].0;
+    assert!(scripts < 3 * 33, "{scripts} scripts, of which a probe has 33");
     Ok(())
 }
 
