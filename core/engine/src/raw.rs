@@ -74,7 +74,9 @@ pub mod limits {
 
 /// Timeouts, backoff and tasks, on the injected clock.
 pub mod runtime {
-    pub use crate::runtime::{Backoff, Lanes, WriteBatch, run_unless, timeout_at};
+    pub use crate::runtime::{
+        Backoff, Lanes, WriteBatch, access_file, read_file, read_text_file, run_unless, timeout_at,
+    };
     #[cfg(feature = "native")]
     pub use crate::runtime::{io_handle, spawn_here};
 }

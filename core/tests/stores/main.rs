@@ -9,6 +9,7 @@ mod aws;
 mod doctor;
 #[cfg(feature = "etcd")]
 mod etcd;
+mod files;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 #[cfg(any(feature = "kubernetes", all(feature = "s3", feature = "dynamodb")))]
@@ -30,6 +31,7 @@ const THREADS: usize = 10;
 fn main() -> ExitCode {
     // One store after the other, so that its tests overlap and share a server.
     let suites = [
+        files::tests(),
         #[cfg(feature = "etcd")]
         etcd::tests(),
         redis::tests(),

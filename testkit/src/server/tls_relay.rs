@@ -38,7 +38,7 @@ impl TlsRelay {
 async fn serve(listener: std::net::TcpListener, target: SocketAddr) {
     let listener = TcpListener::from_std(listener).expect("register the listener");
     let options = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
-    let config = leasehold_net::tls::client_config(&options).expect("configure TLS");
+    let config = leasehold_net::tls::client_config(&options).await.expect("configure TLS");
     let connector = TlsConnector::from(Arc::new(config));
     while let Ok((client, _)) = listener.accept().await {
         let relay = relay(client, target, connector.clone());

@@ -4,6 +4,7 @@
 mod block_on;
 #[cfg(feature = "native")]
 mod executor;
+mod files;
 #[cfg(not(feature = "native"))]
 mod hosted;
 mod lanes;
@@ -20,6 +21,7 @@ pub use executor::io_handle;
 pub use executor::spawn_here;
 #[cfg(feature = "native")]
 pub use executor::{default_env, spawn};
+pub use files::{access_file, read_file, read_text_file};
 #[cfg(not(feature = "native"))]
 pub use hosted::{default_env, set_default_env, spawn};
 pub use lanes::Lanes;

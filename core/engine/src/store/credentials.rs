@@ -5,6 +5,7 @@ use std::fmt;
 use derive_setters::Setters;
 
 use crate::Result;
+use crate::runtime::read_text_file;
 use crate::sys::BoxFuture;
 
 /// A user and password. The `Debug` output hides both.
@@ -65,8 +66,8 @@ impl fmt::Debug for Credentials {
 }
 
 /// Returns the current content of a password file, without its line ending.
-pub fn read_password_file(path: &str) -> Result<String> {
-    let text = std::fs::read_to_string(path).map_err(|cause| {
+pub async fn read_password_file(path: &str) -> Result<String> {
+    let text = read_text_file(path).await.map_err(|cause| {
         crate::Error::invalid_input(format!("cannot read the password file {path:?}"))
             .with_source(cause)
     })?;

@@ -33,10 +33,10 @@ impl Login {
     }
 
     /// Returns the password for a new connection.
-    pub fn password(&self) -> Result<String> {
+    pub async fn password(&self) -> Result<String> {
         match &self.password {
             Password::Text(text) => Ok(text.clone()),
-            Password::File(path) => read_password_file(path),
+            Password::File(path) => read_password_file(path).await,
         }
     }
 

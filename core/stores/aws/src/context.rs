@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::runtime::{read_file, timeout_at};
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_http::{Endpoint, HttpClient, Tls, run_command};
 use leasehold_record::Traffic;
@@ -54,7 +54,7 @@ struct System;
 
 impl FileRead for System {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
-        std::fs::read(path).map_err(|cause| {
+        read_file(path).await.map_err(|cause| {
             Error::config_invalid(format!("cannot read {path:?}")).with_source(cause)
         })
     }

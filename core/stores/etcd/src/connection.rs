@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use etcd_client::{Channel, Client, ConnectOptions, Txn, TxnResponse};
 use futures_util::future::Shared;
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::runtime::{read_file, timeout_at};
 use leasehold_engine::raw::session::{Task, spawn_shared};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{Env, record_if_reply};
@@ -233,11 +233,11 @@ pub(super) async fn send_txn(client: Client, txn: Txn) -> Result<TxnResponse, et
 }
 
 async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connection>> {
-    let target = target(&url, &endpoint)?;
+    let target = target(&url, &endpoint).await?;
     // Without a leader, a member would keep watches open and deliver nothing.
     let mut options = ConnectOptions::new().with_require_leader(true).with_auto_token_refresh(true);
     if let Some(login) = &url.credentials {
-        options = options.with_user(&login.user, login.password()?);
+        options = options.with_user(&login.user, login.password().await?);
     }
     let open = async {
         let channel = target.connect().await.map_err(|error| {
@@ -272,7 +272,7 @@ fn tls_hint(url: &EtcdUrl) -> &'static str {
     }
 }
 
-fn target(url: &EtcdUrl, endpoint: &str) -> Result<Endpoint> {
+async fn target(url: &EtcdUrl, endpoint: &str) -> Result<Endpoint> {
     let invalid = |what: &str, error: tonic::transport::Error| {
         Error::invalid_input(format!("invalid {what} for etcd at {endpoint}"))
             .with_source(root_cause(&error))
@@ -281,14 +281,14 @@ fn target(url: &EtcdUrl, endpoint: &str) -> Result<Endpoint> {
     let target = Endpoint::from_shared(format!("{scheme}://{endpoint}"));
     let target = target.map_err(|error| invalid("address", error))?;
     let Some(TlsOptions { ca, identity, .. }) = &url.tls else { return Ok(target) };
-    let read = |path: &String| {
-        std::fs::read(path).map_err(|cause| {
+    let read = async |path: &String| {
+        read_file(path).await.map_err(|cause| {
             Error::invalid_input(format!("cannot read {path:?}, named in the etcd URL"))
                 .with_source(cause)
         })
     };
     let mut config = match ca {
-        Some(ca) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(ca)?)),
+        Some(ca) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(ca).await?)),
         None => {
             let mut roots = rustls::RootCertStore::empty();
             roots.add_parsable_certificates(system_certificates()?.iter().cloned());
@@ -296,7 +296,7 @@ fn target(url: &EtcdUrl, endpoint: &str) -> Result<Endpoint> {
         }
     };
     if let Some((cert, key)) = identity {
-        config = config.identity(Identity::from_pem(read(cert)?, read(key)?));
+        config = config.identity(Identity::from_pem(read(cert).await?, read(key).await?));
     }
     target.tls_config(config).map_err(|error| invalid("certificate or key", error))
 }

@@ -89,7 +89,8 @@ mod tests {
         let text = "etcd://us%40er:p,w@a,b:1,[::1]:2/?prefix=app/&cert=c&key=k";
         let url = super::EtcdUrl::parse(text).unwrap();
         let login = url.credentials.as_ref().unwrap();
-        assert_eq!((&*login.user, &*login.password().unwrap()), ("us@er", "p,w"));
+        let password = leasehold_engine::block_on(login.password()).unwrap();
+        assert_eq!((&*login.user, &*password), ("us@er", "p,w"));
         let shown = "etcd://***@a:2379,b:1,[::1]:2?prefix=app%2F&tls=yes&cert=c&key=k";
         assert_eq!(url.to_string(), shown);
         assert_eq!(EtcdUrl::parse("etcd://a?tls=no").unwrap().to_string(), "etcd://a:2379");

@@ -41,7 +41,7 @@ pub(crate) async fn open(
     preferred_address: &Arc<AtomicUsize>,
     traffic: Traffic,
 ) -> Result<Connection> {
-    let tls = endpoint.uses_tls().then(|| tls.resolve(endpoint)).transpose()?;
+    let tls = if endpoint.uses_tls() { Some(tls.resolve(endpoint).await?) } else { None };
     let (mut sender, receiver) = oneshot::channel();
     let address = (endpoint.host(), endpoint.port());
     let preferred = Arc::clone(preferred_address);
@@ -91,9 +91,9 @@ pub(crate) fn transport_error(what: &str, cause: Cause) -> Error {
 }
 
 impl Tls {
-    fn resolve(&self, endpoint: &Endpoint) -> Result<(TlsConnector, ServerName<'static>)> {
+    async fn resolve(&self, endpoint: &Endpoint) -> Result<(TlsConnector, ServerName<'static>)> {
         let (config, name) = match self {
-            Self::Files(options) => (Arc::new(tls::client_config(options)?), None),
+            Self::Files(options) => (Arc::new(tls::client_config(options).await?), None),
             Self::Config(config, name) => (Arc::clone(config), name.clone()),
         };
         let name = name.unwrap_or_else(|| endpoint.host());

@@ -45,9 +45,9 @@ impl Access {
                 return kubeconfig::load(&env, kubeconfig.as_deref(), &name).await;
             }
             Cluster::Server { endpoint, ca, token_file } => {
-                Self::from_files(endpoint, ca.as_deref(), token_file.as_deref())?
+                Self::from_files(endpoint, ca.as_deref(), token_file.as_deref()).await?
             }
-            Cluster::Own => Self::of_pod()?,
+            Cluster::Own => Self::of_pod().await?,
         };
         Ok(Loaded::from_files(access))
     }
@@ -60,19 +60,26 @@ impl Access {
         Ok(Self { endpoint, tls, authorization: user.authorization })
     }
 
-    fn of_pod() -> Result<Self> {
+    async fn of_pod() -> Result<Self> {
         let message = "cannot use this pod's service account: check that \
             automountServiceAccountToken is not false";
         let unusable = || Error::invalid_input(message);
         let ca = format!("{SERVICE_ACCOUNT}/ca.crt");
         let token = format!("{SERVICE_ACCOUNT}/token");
         Self::from_files(own_endpoint().ok_or_else(unusable)?, Some(&ca), Some(&token))
+            .await
             .map_err(|cause| unusable().with_source(cause))
     }
 
-    fn from_files(endpoint: Endpoint, ca: Option<&str>, token: Option<&str>) -> Result<Self> {
-        let ca = ca.map(|path| Pem::read("CA certificates", path)).transpose()?;
-        let authorization = token.map(read_password_file).transpose()?.map(|token| bearer(&token));
+    async fn from_files(endpoint: Endpoint, ca: Option<&str>, token: Option<&str>) -> Result<Self> {
+        let ca = match ca {
+            Some(path) => Some(Pem::read("CA certificates", path).await?),
+            None => None,
+        };
+        let authorization = match token {
+            Some(path) => Some(bearer(&read_password_file(path).await?)),
+            None => None,
+        };
         let user = User { authorization, identity: None };
         Self::new(endpoint, Trust { ca, ..Trust::default() }, user)
     }

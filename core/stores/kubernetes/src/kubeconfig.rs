@@ -2,9 +2,11 @@
 //!
 //! <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use leasehold_engine::raw::runtime::read_text_file;
 use leasehold_engine::raw::{Env, read_password_file};
 use leasehold_engine::{Error, ErrorKind, Result};
 use leasehold_http::{Endpoint, Loaded};
@@ -26,7 +28,7 @@ pub(crate) struct Section<'a> {
 
 /// Returns the access to the cluster of context `name`. `path` replaces the usual files.
 pub(crate) async fn load(env: &Env, path: Option<&str>, name: &str) -> Result<Loaded<Access>> {
-    let config = Kubeconfig::read(path)?;
+    let config = Kubeconfig::read(path).await?;
     let context = config.section("context", name)?;
     let cluster = config.section("cluster", context.text("cluster").unwrap_or_default())?;
     cluster.reject(&["proxy-url"])?;
@@ -36,7 +38,7 @@ pub(crate) async fn load(env: &Env, path: Option<&str>, name: &str) -> Result<Lo
     let skips_verification = cluster.fields["insecure-skip-tls-verify"].as_bool() == Some(true);
     let trust = Trust {
         verify: if skips_verification { TlsVerify::None } else { TlsVerify::Full },
-        ca: cluster.pem("certificate-authority")?,
+        ca: cluster.pem("certificate-authority").await?,
         server_name: cluster.text("tls-server-name").map(str::to_owned),
     };
     let Some(user) = context.text("user") else {
@@ -44,7 +46,7 @@ pub(crate) async fn load(env: &Env, path: Option<&str>, name: &str) -> Result<Lo
     };
     let section = config.section("user", user)?;
     section.reject(&["auth-provider", "as", "username"])?;
-    let mut user = section.static_user()?;
+    let mut user = section.static_user().await?;
     if !section.has("exec") || user.authorization.is_some() {
         return Ok(Loaded::from_files(Access::new(endpoint, trust, user)?));
     }
@@ -56,23 +58,34 @@ pub(crate) async fn load(env: &Env, path: Option<&str>, name: &str) -> Result<Lo
 
 /// Returns the name of the current context, to suggest it in an error.
 pub(crate) fn current_context() -> Option<String> {
-    let config = Kubeconfig::read(None).ok()?;
-    let mut names = config.0.iter().filter_map(|(_, file)| file["current-context"].as_str());
-    names.find(|name| !name.is_empty()).map(str::to_owned)
+    paths(None).iter().find_map(|path| {
+        let documents = YamlLoader::load_from_str(&std::fs::read_to_string(path).ok()?).ok()?;
+        let name = documents.first()?["current-context"].as_str()?;
+        (!name.is_empty()).then(|| name.to_owned())
+    })
+}
+
+fn paths(explicit: Option<&str>) -> Vec<PathBuf> {
+    match (explicit, variable("KUBECONFIG")) {
+        (Some(path), _) => vec![PathBuf::from(path)],
+        (None, Some(list)) => std::env::split_paths(&list).collect(),
+        (None, None) => vec![std::env::home_dir().unwrap_or_default().join(".kube/config")],
+    }
 }
 
 impl Kubeconfig {
-    fn read(path: Option<&str>) -> Result<Self> {
-        let paths = match (path, variable("KUBECONFIG")) {
-            (Some(path), _) => vec![PathBuf::from(path)],
-            (None, Some(list)) => std::env::split_paths(&list).collect(),
-            (None, None) => vec![std::env::home_dir().unwrap_or_default().join(".kube/config")],
-        };
+    async fn read(path: Option<&str>) -> Result<Self> {
+        let paths = paths(path);
         let mut files = Vec::new();
-        for path in paths.iter().filter(|path| paths.len() == 1 || path.exists()) {
+        for path in &paths {
             let unreadable =
                 || Error::invalid_input(format!("cannot read the kubeconfig {path:?}"));
-            let text = std::fs::read_to_string(path).map_err(|it| unreadable().with_source(it))?;
+            let text = match read_text_file(path).await {
+                Err(cause) if cause.kind() == io::ErrorKind::NotFound && paths.len() > 1 => {
+                    continue;
+                }
+                result => result.map_err(|cause| unreadable().with_source(cause))?,
+            };
             let documents =
                 YamlLoader::load_from_str(&text).map_err(|it| unreadable().with_source(it))?;
             files.extend(documents.into_iter().next().map(|document| (path.clone(), document)));
@@ -112,10 +125,11 @@ impl Section<'_> {
     }
 
     /// Returns what `FIELD-data` contains, or the file that `field` names.
-    fn pem(&self, field: &str) -> Result<Option<Pem>> {
+    async fn pem(&self, field: &str) -> Result<Option<Pem>> {
         let data_field = format!("{field}-data");
         let Some(data) = self.text(&data_field) else {
-            return self.path(field).map(|path| Pem::read(field, &path)).transpose();
+            let Some(path) = self.path(field) else { return Ok(None) };
+            return Pem::read(field, &path).await.map(Some);
         };
         let origin = format!("{data_field} of {:?}", self.file);
         match BASE64_STANDARD.decode(data.replace(char::is_whitespace, "")) {
@@ -124,10 +138,13 @@ impl Section<'_> {
         }
     }
 
-    fn static_user(&self) -> Result<User> {
-        let from_file = self.path("tokenFile").map(|path| read_password_file(&path)).transpose()?;
+    async fn static_user(&self) -> Result<User> {
+        let from_file = match self.path("tokenFile") {
+            Some(path) => Some(read_password_file(&path).await?),
+            None => None,
+        };
         let authorization = from_file.as_deref().or(self.text("token")).map(bearer);
-        let identity = self.pem("client-certificate")?.zip(self.pem("client-key")?);
+        let identity = self.pem("client-certificate").await?.zip(self.pem("client-key").await?);
         Ok(User { authorization, identity })
     }
 

@@ -4,6 +4,7 @@ use std::error::Error as StdError;
 use std::io;
 use std::sync::Arc;
 
+use leasehold_engine::raw::runtime::read_file;
 use leasehold_engine::raw::sys::ForkSafeOnce;
 use leasehold_engine::{Error, ErrorKind, Result};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -27,9 +28,9 @@ pub struct Pem {
 
 impl Pem {
     /// Reads the file at `path`, which should contain `what`.
-    pub fn read(what: &str, path: &str) -> Result<Self> {
+    pub async fn read(what: &str, path: &str) -> Result<Self> {
         let origin = format!("{path:?}");
-        match std::fs::read(path) {
+        match read_file(path).await {
             Ok(bytes) => Ok(Self { origin, bytes }),
             Err(cause) => Err(unusable(what, &origin).with_source(cause)),
         }
@@ -47,13 +48,18 @@ impl Pem {
 }
 
 /// Reads the files that `options` name, and returns the configuration for one connection.
-pub fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
-    let ca = options.ca.as_ref().filter(|_| options.verify != TlsVerify::None);
-    let ca = ca.map(|path| Pem::read("CA certificates", path)).transpose()?;
-    let identity = match &options.identity {
-        Some((certificate, key)) => {
-            Some((Pem::read("client certificate", certificate)?, Pem::read("private key", key)?))
+pub async fn client_config(options: &TlsOptions) -> Result<ClientConfig> {
+    let ca = match &options.ca {
+        Some(path) if options.verify != TlsVerify::None => {
+            Some(Pem::read("CA certificates", path).await?)
         }
+        _ => None,
+    };
+    let identity = match &options.identity {
+        Some((certificate, key)) => Some((
+            Pem::read("client certificate", certificate).await?,
+            Pem::read("private key", key).await?,
+        )),
         None => None,
     };
     client_config_from_pem(options.verify, ca, identity)

@@ -77,7 +77,7 @@ impl Endpoint {
                     provider.get(&self.env, role == ConnectionRole::Renewal).await?;
                 (username, password)
             }
-            (_, Some(path), _) => (None, read_password_file(path)?),
+            (_, Some(path), _) => (None, read_password_file(path).await?),
             (_, _, Some(password)) => (None, password.clone()),
             // A user with the `nopass` rule accepts any password.
             _ if username.is_some() => (None, String::new()),

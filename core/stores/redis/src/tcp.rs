@@ -35,7 +35,8 @@ impl Connector for TcpConnector {
             if let Topology::Unix(path) = &url.topology {
                 return Ok(Box::new(tcp::connect_unix(path).await.map_err(unreachable)?) as _);
             }
-            let config = url.tls.then(|| tls::client_config(&url.tls_options)).transpose()?;
+            let config =
+                if url.tls { Some(tls::client_config(&url.tls_options).await?) } else { None };
             let socket = tcp::connect(&url.host, url.port, &self.preferred_address).await;
             let socket = socket.map_err(unreachable)?;
             let Some(config) = config else { return Ok(Box::new(socket) as _) };

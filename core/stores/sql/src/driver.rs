@@ -160,9 +160,9 @@ pub(super) fn tls_not_offered(url: &SqlUrl) -> Error {
 }
 
 /// Returns the URL's password, or the current content of its password file.
-pub(super) fn password(url: &SqlUrl) -> Result<Option<String>> {
+pub(super) async fn password(url: &SqlUrl) -> Result<Option<String>> {
     match &url.password_file {
-        Some(path) => leasehold_engine::raw::read_password_file(path).map(Some),
+        Some(path) => leasehold_engine::raw::read_password_file(path).await.map(Some),
         None => Ok(url.password.clone()),
     }
 }

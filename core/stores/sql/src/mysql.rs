@@ -58,12 +58,12 @@ impl Driver for MysqlDriver {
 
 impl MysqlDriver {
     async fn open(&self, url: &SqlUrl, server: &(String, u16)) -> Result<Conn, SqlError> {
-        let options = options(url, server)?;
+        let options = options(url, server).await?;
         let without_tls = WITHOUT_TLS.get_or_try_init(|| Ok::<_, Error>(Mutex::default()))?;
         let lacks_tls = lock(&without_tls).get(server).is_some_and(|until| self.env.now() < *until);
         let tries_tls = url.require_tls || !(lacks_tls || is_socket(&server.0));
         if let Some(tls) = url.tls.as_ref().filter(|_| tries_tls) {
-            match Conn::new(options.clone().ssl_opts(ssl_options(tls)?)).await {
+            match Conn::new(options.clone().ssl_opts(ssl_options(tls).await?)).await {
                 Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) => {
                     if url.require_tls {
                         return Err(driver::tls_not_offered(url).into());
@@ -86,7 +86,7 @@ impl MysqlDriver {
     }
 }
 
-fn options(url: &SqlUrl, (host, port): &(String, u16)) -> Result<OptsBuilder> {
+async fn options(url: &SqlUrl, (host, port): &(String, u16)) -> Result<OptsBuilder> {
     // Cloud identity tokens are sent with `mysql_clear_password`, which an impostor could also request.
     let verified =
         url.require_tls && url.tls.as_ref().is_some_and(|tls| tls.verify != TlsVerify::None);
@@ -97,7 +97,7 @@ fn options(url: &SqlUrl, (host, port): &(String, u16)) -> Result<OptsBuilder> {
         .tcp_port(*port)
         .socket(is_socket(host).then_some(host))
         .user(Some(&url.user))
-        .pass(driver::password(url)?)
+        .pass(driver::password(url).await?)
         .enable_cleartext_plugin(verified)
         .db_name(Some(&url.database))
         .prefer_socket(false)
@@ -118,9 +118,9 @@ fn connect_error(url: &SqlUrl, error: mysql_async::Error) -> SqlError {
     }
 }
 
-fn ssl_options(options: &TlsOptions) -> Result<SslOpts> {
+async fn ssl_options(options: &TlsOptions) -> Result<SslOpts> {
     // mysql_async would report an unusable file as an I/O error, without its name.
-    tls::client_config(options)?;
+    tls::client_config(options).await?;
     let path = |path: &String| PathBuf::from(path).into();
     let roots = match (&options.ca, options.verify) {
         (_, TlsVerify::None) => Vec::new(),

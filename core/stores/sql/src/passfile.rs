@@ -1,5 +1,6 @@
 //! libpq's password file (PostgreSQL manual, "The Password File").
 
+use leasehold_engine::raw::runtime::{access_file, read_file};
 use leasehold_engine::{Error, ErrorKind, Result};
 
 use super::SqlUrl;
@@ -7,7 +8,7 @@ use super::SqlUrl;
 /// Returns the password for the URL's host with index `host`.
 ///
 /// The error explains why there is none. It matters only if the server asks for a password.
-pub(super) fn password(url: &SqlUrl, host: usize) -> Result<String> {
+pub(super) async fn password(url: &SqlUrl, host: usize) -> Result<String> {
     let missing = |reason: &str| {
         let message = format!(
             "cannot authenticate to {url}: it requires a password, which is neither in the URL nor \
@@ -17,11 +18,11 @@ pub(super) fn password(url: &SqlUrl, host: usize) -> Result<String> {
     };
     let path = url.passfile.as_ref().ok_or_else(|| missing("PGPASSFILE is not set"))?;
     let unreadable = |cause| missing(&format!("{path:?} cannot be read")).with_source(cause);
-    let metadata = std::fs::metadata(path).map_err(unreadable)?;
+    let metadata = access_file(path, |path| path.metadata()).await.map_err(unreadable)?;
     if !metadata.is_file() || !is_private(&metadata) {
         return Err(missing(&format!("{path:?} is ignored unless it is a file with mode 0600")));
     }
-    let content = std::fs::read(path).map_err(unreadable)?;
+    let content = read_file(path).await.map_err(unreadable)?;
     let (host, port) = &url.hosts[host];
     let host = if super::url::is_socket(host) { "localhost" } else { host };
     find(&String::from_utf8_lossy(&content), [host, &port.to_string(), &url.database, &url.user])

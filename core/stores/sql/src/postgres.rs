@@ -129,10 +129,13 @@ impl Driver for PostgresDriver {
     ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>> {
         Box::pin(async move {
             let url = &url;
-            let password = driver::password(url)?.map_or_else(|| passfile::password(url, host), Ok);
+            let password = match driver::password(url).await? {
+                Some(password) => Ok(password),
+                None => passfile::password(url, host).await,
+            };
             let (host, port) = &url.hosts[host];
             let unused = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
-            let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused))?;
+            let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused)).await?;
             let tls = MakeTlsConnect::<Stream>::make_tls_connect(
                 &mut MakeRustlsConnect::new(tls),
                 // The server offers no TLS on a socket.

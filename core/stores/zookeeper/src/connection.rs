@@ -42,12 +42,12 @@ impl Connection {
             .with_connection_timeout(url.connection_timeout)
             .with_fail_eagerly();
         if let Some(login) = &url.credentials {
-            let identity = format!("{}:{}", login.user, login.password()?);
+            let identity = format!("{}:{}", login.user, login.password().await?);
             connector = connector.with_auth("digest", identity.as_bytes());
         }
         #[cfg(feature = "tls")]
         if let Some(options) = &url.tls {
-            connector = super::tls::configure(connector, options)?;
+            connector = super::tls::configure(connector, options).await?;
         }
         let scheme = if url.tls.is_some() { "tcp+tls" } else { "tcp" };
         let servers: Vec<_> = url.endpoints.iter().map(|it| format!("{scheme}://{it}")).collect();

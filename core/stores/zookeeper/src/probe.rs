@@ -46,7 +46,7 @@ async fn ask(url: &ZooKeeperUrl, endpoint: &str) -> io::Result<()> {
 pub(super) async fn command(url: &ZooKeeperUrl, endpoint: &str, name: &str) -> io::Result<String> {
     let stream = TcpStream::connect(endpoint).await?;
     let Some(options) = &url.tls else { return exchange(stream, name).await };
-    let config = tls::client_config(options).map_err(io::Error::other)?;
+    let config = tls::client_config(options).await.map_err(io::Error::other)?;
     let host = endpoint.rsplit_once(':').unwrap_or_default().0.trim_matches(['[', ']']);
     let host = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     exchange(TlsConnector::from(Arc::new(config)).connect(host, stream).await?, name).await

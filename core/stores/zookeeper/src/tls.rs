@@ -1,5 +1,6 @@
 //! TLS through `zookeeper-client`, which accepts PEM text but no rustls configuration.
 
+use leasehold_engine::raw::runtime::read_text_file;
 use leasehold_engine::{Error, Result};
 use leasehold_net::TlsOptions;
 use rustls::crypto::{CryptoProvider, ring};
@@ -16,22 +17,25 @@ pub fn ensure_crypto_provider() {
 }
 
 /// Reads the files that `options` name.
-pub(super) fn configure(connector: zk::Connector, options: &TlsOptions) -> Result<zk::Connector> {
+pub(super) async fn configure(
+    connector: zk::Connector,
+    options: &TlsOptions,
+) -> Result<zk::Connector> {
     let unusable = |path: &str| {
         Error::invalid_input(format!("cannot use {path:?}, named in the ZooKeeper URL"))
     };
-    let read = |path: &str| {
-        std::fs::read_to_string(path).map_err(|cause| unusable(path).with_source(cause))
+    let read = async |path: &str| {
+        read_text_file(path).await.map_err(|cause| unusable(path).with_source(cause))
     };
     let mut tls = zk::TlsOptions::new();
     if let Some(ca) = &options.ca {
-        tls = tls.with_pem_ca(&read(ca)?).map_err(|cause| unusable(ca).with_source(cause))?;
+        tls = tls.with_pem_ca(&read(ca).await?).map_err(|cause| unusable(ca).with_source(cause))?;
     }
     if let Some((cert, key)) = &options.identity {
         // A PEM parser's error may quote the key.
         let expected = "expected a certificate and its unencrypted key in PEM format";
         tls = tls
-            .with_pem_identity(&read(cert)?, &read(key)?)
+            .with_pem_identity(&read(cert).await?, &read(key).await?)
             .map_err(|_| unusable(key).with_source(expected))?;
     }
     Ok(connector.with_tls(tls))

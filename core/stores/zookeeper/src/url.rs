@@ -155,7 +155,8 @@ mod tests {
         let text = format!("zookeeper://us%40er:p,w@a,b:1,[::1]:2/my%20app/locks/{query}");
         let url = super::ZooKeeperUrl::parse(&text).unwrap();
         let login = url.credentials.as_ref().unwrap();
-        assert_eq!((&*login.user, &*login.password().unwrap()), ("us@er", "p,w"));
+        let password = leasehold_engine::block_on(login.password()).unwrap();
+        assert_eq!((&*login.user, &*password), ("us@er", "p,w"));
         assert_eq!(url.path, "/my app/locks");
         let shown = format!("zookeeper://***@a:2181,b:1,[::1]:2/my%20app/locks{query}");
         assert_eq!(url.to_string(), shown);
