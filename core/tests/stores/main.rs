@@ -10,6 +10,8 @@ mod doctor;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod files;
+#[cfg(any(feature = "kubernetes", all(feature = "s3", feature = "dynamodb")))]
+mod http;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 #[cfg(any(feature = "kubernetes", all(feature = "s3", feature = "dynamodb")))]

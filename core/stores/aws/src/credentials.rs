@@ -5,6 +5,7 @@
 //! is configured decides.
 
 use leasehold_engine::raw::Env;
+use leasehold_engine::raw::runtime::read_file;
 use leasehold_engine::{Error, ErrorKind, Result};
 use leasehold_http::Loaded;
 use reqsign_aws_core::{
@@ -44,7 +45,13 @@ async fn of_environment(context: &Context) -> Result<Credential> {
     if let Some(credential) = ask(context, ProcessCredentialProvider::new(), "the process").await? {
         return Ok(credential);
     }
-    ensure_profile_is_meant_to_be_empty(context)?;
+    ensure_profile_is_meant_to_be_empty(context).await?;
+    if context.env_var("AWS_WEB_IDENTITY_TOKEN_FILE").is_some()
+        && context.env_var("AWS_ROLE_ARN").is_none()
+    {
+        let message = "AWS_WEB_IDENTITY_TOKEN_FILE is set: set AWS_ROLE_ARN too";
+        return Err(Error::new(ErrorKind::StoreFailed, message));
+    }
     if let Some(credential) = ask(context, web_identity, "the web identity").await? {
         return Ok(credential);
     }
@@ -62,22 +69,44 @@ async fn of_environment(context: &Context) -> Result<Credential> {
 
 /// `reqsign` treats a profile that it cannot read like one without credentials. A profile that is only in the
 /// configuration may well have nothing but a region.
-fn ensure_profile_is_meant_to_be_empty(context: &Context) -> Result<()> {
+async fn ensure_profile_is_meant_to_be_empty(context: &Context) -> Result<()> {
+    const IDENTITY_KEYS: [&str; 6] =
+        ["aws_access", "aws_secret", "credential_", "login_", "role_arn", "sso_"];
     let selected = context.env_var("AWS_PROFILE");
     let profile = selected.as_deref().unwrap_or("default");
-    let has_section = |variable: &str, file: &str| {
-        let default = || context.home_dir().unwrap_or_default().join(".aws").join(file);
-        let path = context.env_var(variable).map_or_else(default, Into::into);
-        let text = String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
-        [format!("[{profile}"), format!("[profile {profile}")]
-            .iter()
-            .any(|start| text.lines().any(|line| line.trim().trim_end_matches(']') == start))
-    };
-    let is_unknown = selected.is_some() && !has_section("AWS_CONFIG_FILE", "config");
-    if has_section("AWS_SHARED_CREDENTIALS_FILE", "credentials") || is_unknown {
+    let config = read_settings(context, "AWS_CONFIG_FILE", "config").await;
+    let credentials = read_settings(context, "AWS_SHARED_CREDENTIALS_FILE", "credentials").await;
+    let settings = lines_of_profile(&config, profile);
+    let is_unknown = selected.is_some() && settings.is_empty();
+    let names_identity =
+        settings.iter().any(|line| IDENTITY_KEYS.iter().any(|key| line.starts_with(key)));
+    if is_unknown || names_identity || !lines_of_profile(&credentials, profile).is_empty() {
         return Err(no_credentials_in(profile));
     }
     Ok(())
+}
+
+/// Returns the file that `variable` names, or else `file` in `~/.aws`. A missing one is empty.
+async fn read_settings(context: &Context, variable: &str, file: &str) -> String {
+    let default = || context.home_dir().unwrap_or_default().join(".aws").join(file);
+    let path = context.env_var(variable).map_or_else(default, Into::into);
+    String::from_utf8_lossy(&read_file(path).await.unwrap_or_default()).into_owned()
+}
+
+/// Returns the lines of a profile's sections with their headers, in lower case.
+fn lines_of_profile(text: &str, profile: &str) -> Vec<String> {
+    let headers = [format!("[{profile}"), format!("[profile {profile}")];
+    let mut is_inside = false;
+    let mut lines = Vec::new();
+    for line in text.lines().map(str::trim) {
+        if line.starts_with('[') {
+            is_inside = headers.iter().any(|header| line.trim_end_matches(']') == header);
+        }
+        if is_inside {
+            lines.push(line.to_lowercase());
+        }
+    }
+    lines
 }
 
 /// A profile in the URL overrides all variables.

@@ -64,6 +64,8 @@ impl<'a> Failure<'a> {
             self.concerns_signature().then_some(check).or(self.is_access_denied().then_some(allow))
         });
         let status = response.status;
+        // The further lines of a signature error quote the request, with its session token.
+        let message = message.lines().next().unwrap_or_default();
         let mut text = match code.as_str() {
             "" => format!("{action} failed ({status}), with a response that is not from that API"),
             code => {

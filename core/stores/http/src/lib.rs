@@ -7,6 +7,7 @@ mod client;
 mod command;
 mod connection;
 mod endpoint;
+mod grace;
 mod hash;
 mod refresh;
 
@@ -14,5 +15,6 @@ pub use client::{HttpClient, Response};
 pub use command::{CommandOutput, run_command};
 pub use connection::Tls;
 pub use endpoint::Endpoint;
+pub use grace::GracePeriod;
 pub use hash::sha256_hex;
 pub use refresh::{LOAD_TIMEOUT, Loaded, Refreshed};

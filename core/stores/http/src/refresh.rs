@@ -12,6 +12,8 @@ use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use tokio::sync::oneshot;
 
+use crate::GracePeriod;
+
 /// How long a source may take. A program such as `aws eks get-token` can need several seconds.
 pub const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long before their expiry credentials are replaced, unless that is more than half of their life.
@@ -58,6 +60,7 @@ struct Inner<T> {
     env: Env,
     load: Load<T>,
     state: Mutex<State<T>>,
+    grace: GracePeriod,
 }
 
 struct State<T> {
@@ -75,7 +78,12 @@ impl<T: Send + Sync + 'static> Refreshed<T> {
     {
         let state = State { current: None, refresh_at: BootTime::default(), loading: None };
         let load: Load<T> = Box::new(move || Box::pin(load()));
-        Self(Arc::new(Inner { env: env.clone(), load, state: Mutex::new(state) }))
+        Self(Arc::new(Inner {
+            env: env.clone(),
+            load,
+            state: Mutex::new(state),
+            grace: GracePeriod::default(),
+        }))
     }
 
     /// Returns the credentials. It waits for the source only if there are none that have not expired.
@@ -122,6 +130,7 @@ impl<T> Inner<T> {
         state.loading = None;
         match loaded {
             Ok(Loaded { value, refresh_after, expires_after }) => {
+                self.grace.on_success();
                 state.refresh_at = now + refresh_after;
                 Ok(Arc::clone(&state.current.insert((Arc::new(value), now + expires_after)).0))
             }
@@ -131,7 +140,7 @@ impl<T> Inner<T> {
                     let error = error.clone();
                     self.env.log(move || tracing::warn!(%error, "could not refresh credentials"));
                 }
-                Err(error)
+                Err(self.grace.on_refusal(now, error))
             }
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use leasehold_engine::raw::Env;
 use leasehold_engine::{BoxFuture, Finding, Result};
-use leasehold_http::LOAD_TIMEOUT;
+use leasehold_http::{GracePeriod, LOAD_TIMEOUT, Response};
 use leasehold_record::{
     Dated, Key, ListQuery, Page, Record, RecordBackend, Stored, Traffic, Version,
 };
@@ -14,7 +14,7 @@ use url::form_urlencoded;
 
 use crate::KubernetesUrl;
 use crate::connection::Connection;
-use crate::error::{is_missing, object};
+use crate::error::{is_missing, lease_object, object};
 use crate::keys::lease_name;
 use crate::lease::{self, KIND_LABEL, MANAGED_BY_LABEL};
 use crate::url::Cluster;
@@ -22,7 +22,11 @@ use crate::url::Cluster;
 const PAGE_SIZE: &str = "250";
 
 pub(crate) struct KubernetesBackend {
+    env: Env,
     connection: Connection,
+    /// For reads and for writes. A Role may well permit only the former.
+    read_grace: GracePeriod,
+    write_grace: GracePeriod,
     namespace: String,
     prefix: String,
     /// Only a kubeconfig can name a program that supplies credentials.
@@ -34,11 +38,30 @@ impl KubernetesBackend {
         let connection = Connection::new(env, url.cluster.clone());
         let uses_kubeconfig = matches!(url.cluster, Cluster::Context { .. });
         Self {
+            env: env.clone(),
             connection,
+            read_grace: GracePeriod::default(),
+            write_grace: GracePeriod::default(),
             namespace: url.namespace.clone(),
             prefix: url.prefix.clone(),
             uses_kubeconfig,
         }
+    }
+
+    /// Returns the Lease in a response, or `None` if it is missing or the write had a conflict.
+    fn lease_in(&self, response: &Response, verb: &str) -> Result<Option<Value>> {
+        let is_read = verb == "get";
+        let grace = if is_read { &self.read_grace } else { &self.write_grace };
+        let result =
+            if is_missing(response) || (!is_read && response.status == StatusCode::CONFLICT) {
+                Ok(None)
+            } else {
+                lease_object(response, verb, &self.namespace).map(Some)
+            };
+        if matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            return result.map_err(|error| grace.on_refusal(self.env.now(), error));
+        }
+        result.inspect(|_| grace.on_success())
     }
 
     fn collection(&self) -> String {
@@ -60,10 +83,7 @@ impl RecordBackend for KubernetesBackend {
         Box::pin(async move {
             let response =
                 self.connection.send(Method::GET, &self.path(key), None, traffic).await?;
-            if is_missing(&response) {
-                return response.dated(None);
-            }
-            let found = object(&response, "get", &self.namespace)?;
+            let Some(found) = self.lease_in(&response, "get")? else { return response.dated(None) };
             response.dated(lease::parse(found, &self.prefix, Some(&key.name))?)
         })
     }
@@ -82,10 +102,7 @@ impl RecordBackend for KubernetesBackend {
             };
             let body = lease::build(&self.prefix, key, expected, record);
             let response = self.connection.send(method, &path, Some(&body), traffic).await?;
-            if response.status == StatusCode::CONFLICT || is_missing(&response) {
-                return response.dated(None);
-            }
-            response.dated(Some(lease::version_of(object(&response, verb, &self.namespace)?)))
+            response.dated(self.lease_in(&response, verb)?.map(lease::version_of))
         })
     }
 

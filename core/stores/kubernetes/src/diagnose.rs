@@ -1,6 +1,6 @@
 //! Reports the cluster and the user that a URL leads to, and the permissions that the user lacks.
 
-use http::Method;
+use http::{Method, StatusCode};
 use leasehold_engine::{Finding, Result, Severity};
 use leasehold_record::Traffic;
 use serde_json::{Value, json};
@@ -50,6 +50,13 @@ pub(crate) async fn run(
             let fix = role_fix(verb, namespace);
             findings.push(Finding::new(severity, "MISSING_PERMISSION", message, fix));
         }
+    }
+
+    // Only a creation shows whether the namespace exists.
+    let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases?dryRun=All");
+    let response = post(&path, json!({"metadata": {"generateName": "leasehold-"}})).await?;
+    if response.status == StatusCode::NOT_FOUND {
+        object(&response, "create", namespace)?;
     }
     Ok(())
 }

@@ -30,6 +30,25 @@ pub(crate) fn object(response: &Response, verb: &str, namespace: &str) -> Result
     ))
 }
 
+/// Like [`object`], for a Lease. A server that accepts every request would otherwise grant every lock.
+pub(crate) fn lease_object(response: &Response, verb: &str, namespace: &str) -> Result<Value> {
+    let lease = object(response, verb, namespace)?;
+    let metadata = &lease["metadata"];
+    let has_version = metadata["uid"].is_string() && metadata["resourceVersion"].is_string();
+    let maps = [&lease["spec"], &metadata["labels"], &metadata["annotations"]];
+    if lease["kind"] == "Lease"
+        && has_version
+        && maps.iter().all(|map| map.is_object() || map.is_null())
+    {
+        return Ok(lease);
+    }
+    // A write may have been applied.
+    let kind = if verb == "get" { ErrorKind::StoreFailed } else { ErrorKind::StoreUnavailable };
+    let message =
+        "the response is not a Lease: check that the URL leads to a Kubernetes API server";
+    Err(Error::new(kind, message))
+}
+
 /// Returns whether the server says that the Lease does not exist. Another server may send 404 as well.
 pub(crate) fn is_missing(response: &Response) -> bool {
     response.status == StatusCode::NOT_FOUND && json(response)["details"]["kind"] == "leases"

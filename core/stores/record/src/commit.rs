@@ -189,7 +189,9 @@ impl Records {
                 self.env.sleep_until(self.env.now() + delay).await;
             }
         }
-        let message = format!("could not write the record of {key} within {COMMIT_TIMEOUT:?}");
+        let message = format!(
+            "could not write the record of {key} within {COMMIT_TIMEOUT:?}: it is contended, or the store is slow"
+        );
         Err(first_error.unwrap_or_else(|| Error::new(ErrorKind::StoreUnavailable, message)))
     }
 
@@ -216,8 +218,15 @@ impl Records {
         let before = draft.clock;
         let Some(written) = self.write(commit, draft).await? else { return Ok(None) };
         let after = written.clock;
-        // The store's clock has stepped, or the local one has stood still. The expiry may be too early.
-        let is_misdated = after.date > before.latest(after.received);
+        // The store's clock has stepped, or the local one has stood still. The expiry may be wrong.
+        let is_misdated = after.date > before.latest(after.received)
+            || before.date > after.latest(after.received);
+        if is_misdated {
+            let name = commit.key.name.clone();
+            self.env.log(move || {
+                tracing::warn!(%name, "the store's time has jumped, so a lease may end early or late: check its hosts' clocks");
+            });
+        }
         let is_late = was_read && after.received.since(before.sent) > COMMIT_TIMEOUT;
         if is_misdated || is_late {
             return Ok(None);

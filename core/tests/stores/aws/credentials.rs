@@ -19,6 +19,7 @@ pub(super) const CASES: &[Case] = cases![
     failing_source_does_not_fall_through,
     variable_does_not_select_the_server,
     wrong_local_clock_does_not_matter,
+    signature_error_does_not_quote_the_session_token,
 ];
 
 const KEYS: [(&str, &str); 2] =
@@ -91,9 +92,12 @@ fn failing_source_does_not_fall_through(server: &AwsServer) {
 
     let file = dir.path().join("credentials").display().to_string();
     fs::write(&file, "[default]\naws_access_key_id = test\n").expect("write the credentials");
-    for (variable, expected) in
-        [(("AWS_SHARED_CREDENTIALS_FILE", &*file), "no usable credentials"), (KEYS[0], "set both")]
-    {
+    for (variable, expected) in [
+        (("AWS_SHARED_CREDENTIALS_FILE", &*file), "no usable credentials"),
+        (("AWS_CONFIG_FILE", &*file), "no usable credentials"),
+        (("AWS_WEB_IDENTITY_TOKEN_FILE", &*token), "set AWS_ROLE_ARN"),
+        (KEYS[0], "set both"),
+    ] {
         let error =
             holder_error(&url_without_key(server), &[variable, NO_METADATA, ("HOME", "/missing")]);
         assert!(error.contains(expected), "{error}");
@@ -113,6 +117,14 @@ fn variable_does_not_select_the_server(_: &AwsServer) {
     }
     let error = holder_error("dynamodb://locks", &[("AWS_REGION", "eu-west-1")]);
     assert!(error.contains("use dynamodb://locks?region=eu-west-1"), "{error}");
+}
+
+fn signature_error_does_not_quote_the_session_token(server: &AwsServer) {
+    let body =
+        "<Code>SignatureDoesNotMatch</Code><Message>Wrong.\nx-amz-security-token:canary</Message>";
+    let address = serve(|_| response("403 Forbidden", body));
+    let error = acquire_error(&server.url_at(&address.to_string()), "check the access key");
+    assert!(!format!("{error:?}").contains("canary"));
 }
 
 fn wrong_local_clock_does_not_matter(server: &AwsServer) {

@@ -23,6 +23,7 @@ pub(super) const MINIO_CASES: &[Case] = cases![
     throttling_is_retried_within_the_wait,
     new_client_waits_for_a_server_that_is_silent_at_first,
     missing_date_is_an_error,
+    one_date_in_the_future_does_not_prolong_a_lease,
     missing_bucket_and_wrong_region_show_the_fix,
     record_of_another_name_is_not_overwritten,
     doctor_finds_a_server_that_rejects_every_update,
@@ -112,6 +113,23 @@ fn missing_date_is_an_error(server: &AwsServer) {
         behind(server, move |request| forward(address, request).replace("\nDate:", "\nX-Date:"));
     let error = block_on(connect(&url).lock("a").try_acquire()).expect_err("no clock");
     assert!(error.message().contains("no valid Date header"), "{error}");
+}
+
+fn one_date_in_the_future_does_not_prolong_a_lease(server: &AwsServer) {
+    let address = server.address();
+    let is_first = AtomicBool::new(true);
+    let url = behind(server, move |request| {
+        let response = forward(address, request);
+        if is_first.swap(false, Ordering::Relaxed) {
+            return response.replace("\nDate:", "\nDate: Fri, 01 Jan 2100 00:00:00 GMT\r\nX-Date:");
+        }
+        response
+    });
+    let mut holder = records::holder(&url, "misdated", 2000, &[]);
+    holder.wait_for("granted");
+    holder.kill();
+    let next = connect(&server.url()).lock("misdated").wait(TIMEOUT);
+    let _lease = block_on(next.into_future()).expect("the lease expires");
 }
 
 fn missing_bucket_and_wrong_region_show_the_fix(server: &AwsServer) {

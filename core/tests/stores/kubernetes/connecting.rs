@@ -12,6 +12,7 @@ use leasehold_testkit::{Process, binary, cases, tempdir};
 
 use super::Case;
 use crate::doctor::assert_findings;
+use crate::http::{response, serve};
 use crate::records::{holder, holder_error};
 use crate::support::{TTL, acquire, acquire_error, connect, eventually};
 
@@ -19,6 +20,8 @@ pub(super) const CASES: &[Case] = cases![
     pod_needs_no_settings,
     rotated_token_is_used,
     example_role_suffices_and_missing_verbs_are_named,
+    brief_refusal_is_an_outage,
+    response_that_is_not_a_lease_grants_nothing,
     missing_namespace_is_named,
     url_must_select_the_cluster,
     kubeconfig_files_are_merged,
@@ -103,8 +106,32 @@ fn example_role_suffices_and_missing_verbs_are_named(server: &KubernetesServer) 
     assert_eq!(findings.iter().filter(|it| it.severity == leasehold::Severity::Error).count(), 3);
 }
 
+/// A server that has just started behaves like one without the Role.
+fn brief_refusal_is_an_outage(server: &KubernetesServer) {
+    let dir = tempdir("token").expect("a directory");
+    let token = set_up(server, "refused");
+    let client = connect(&url_with_token(server, "refused", &dir.path().join("token"), &token));
+    block_on(client.ping()).expect("the Role applies");
+    server.request("DELETE", "/apis/rbac.authorization.k8s.io/v1/namespaces/refused/roles", None);
+    eventually("the Role is gone", || block_on(client.ping()).is_err());
+    let error = block_on(client.lock("a").try_acquire()).expect_err("a refusal");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
+    assert!(error.message().contains("the verb \"get\""), "{error}");
+}
+
+fn response_that_is_not_a_lease_grants_nothing(_: &KubernetesServer) {
+    for body in [r#"{"status": "ok"}"#, r#"{"kind": "Lease", "metadata": "x"}"#] {
+        let address =
+            serve(move |_| response("200 OK\r\ndate: Thu, 01 Jan 2026 00:00:00 GMT", body));
+        acquire_error(&format!("kubernetes://default?endpoint=http://{address}"), "is not a Lease");
+    }
+}
+
 fn missing_namespace_is_named(server: &KubernetesServer) {
-    acquire_error(&server.url().replace("://default", "://typo"), "kubectl create namespace typo");
+    let url = server.url().replace("://default", "://typo");
+    acquire_error(&url, "kubectl create namespace typo");
+    let findings = crate::doctor::diagnose(&connect(&url));
+    assert!(format!("{findings:?}").contains("kubectl create namespace typo"), "{findings:?}");
 }
 
 fn url_must_select_the_cluster(_: &KubernetesServer) {
