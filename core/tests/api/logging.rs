@@ -163,3 +163,12 @@ async fn acquires_and_releases_are_events_in_the_span_of_the_caller() {
     assert!(acquired.starts_with(r#"request message=acquire finished name="x""#), "{acquired}");
     assert!(released.starts_with(r#"request message=lock released name="x""#), "{released}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_tick_that_is_claimed_but_never_run_is_a_warning() {
+    let (_store, client, log, _guard) = set_up();
+    let job = client.scheduled("job", Schedule::every(seconds(5)).unwrap());
+    drop(job.try_tick().await.unwrap());
+    let [warning] = &log.at(Level::WARN)[..] else { panic!("{:?}", log.at(Level::WARN)) };
+    assert!(warning.contains("abandoned"), "{warning}");
+}

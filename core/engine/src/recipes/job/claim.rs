@@ -37,6 +37,20 @@ struct Due {
     missed: u64,
 }
 
+/// Warns if a claim is dropped while its write is in flight.
+struct ClaimGuard<'a> {
+    name: &'a Name,
+    is_in_flight: bool,
+}
+
+impl Drop for ClaimGuard<'_> {
+    fn drop(&mut self) {
+        if self.is_in_flight {
+            tracing::warn!(name = %self.name, "the job was cancelled while it claimed a tick, which may not run");
+        }
+    }
+}
+
 impl<'a> Claimer<'a> {
     pub(super) fn new(job: &'a Job) -> Result<Self> {
         job.validate()?;
@@ -234,6 +248,7 @@ impl<'a> Claimer<'a> {
         let Self { name, key, kv_client, .. } = self;
         let fencing_token = lease.fencing_token()?;
         let client_info = self.job.client.client_info()?;
+        let mut guard = ClaimGuard { name, is_in_flight: false };
         let update = kv_client.update(key, |entry| {
             lease.check(Duration::ZERO)?;
             let record = JobRecord::read(key, entry)?;
@@ -259,10 +274,12 @@ impl<'a> Claimer<'a> {
                 fencing_token,
                 client_info: client_info.clone(),
             });
+            guard.is_in_flight = true;
             record.write(Some(scheduled_at))
         });
-        let claimed = lease.while_held(update).await.map_err(|it| Error::lost(name, it))??;
-        let Some(scheduled_at) = claimed else {
+        let claimed = lease.while_held(update).await;
+        guard.is_in_flight = false;
+        let Some(scheduled_at) = claimed.map_err(|reason| Error::lost(name, reason))?? else {
             lease.release().await;
             return Ok(None);
         };

@@ -147,6 +147,15 @@ impl Tick {
     }
 }
 
+impl Drop for Tick {
+    /// Warns of a tick without an outcome. A loss has its own warning.
+    fn drop(&mut self) {
+        if self.lease.lost_reason().is_none() {
+            self.reporter.count(JobStatus::Abandoned);
+        }
+    }
+}
+
 impl Reporter {
     fn count(&self, status: JobStatus) {
         let Self { kv_client, name, is_counted, .. } = self;
