@@ -3,13 +3,25 @@
 use std::ptr::null_mut;
 use std::time::Duration;
 
-use leasehold_ffi::{Operation, ReleaseStatus};
+use leasehold_ffi::{Error, Operation, Output, ReleaseStatus};
 
 use crate::boundary::{attempt, free, into_c, object, produce};
 use crate::{LeaseholdBuffer, LeaseholdLease, LeaseholdQueue};
 
 /// A call in progress, or its result.
 pub struct LeaseholdOperation(pub(crate) Operation);
+
+impl LeaseholdOperation {
+    /// An acquisition must not pass for a release or a request, because its lock would stay held.
+    fn take_without_lease(&self) -> Result<Output, Error> {
+        match self.0.take()? {
+            Output::Lease(_) | Output::Busy => Err(Error::invalid_input(
+                "the operation is an acquisition: use leasehold_operation_take_lease",
+            )),
+            output => Ok(output),
+        }
+    }
+}
 
 /// The result of a release.
 #[repr(u32)]
@@ -85,7 +97,9 @@ pub unsafe extern "C" fn leasehold_operation_take_response(
     // SAFETY: the caller meets the crate's requirements.
     unsafe {
         produce(result, || {
-            Ok(LeaseholdBuffer::new(object(operation, "operation")?.0.take()?.into_response()))
+            Ok(LeaseholdBuffer::new(
+                object(operation, "operation")?.take_without_lease()?.into_response(),
+            ))
         })
     }
 }
@@ -114,7 +128,9 @@ pub unsafe extern "C" fn leasehold_operation_take_status(
 ) -> *mut LeaseholdBuffer {
     // SAFETY: the caller meets the crate's requirements.
     unsafe {
-        produce(result, || Ok(object(operation, "operation")?.0.take()?.into_status().into()))
+        produce(result, || {
+            Ok(object(operation, "operation")?.take_without_lease()?.into_status().into())
+        })
     }
 }
 

@@ -43,6 +43,8 @@ int main(void) {
   leasehold_operation_free(operation);
   assert(!leasehold_handle_lock(client, NULL, TEXT("a"), NULL, 0, TEXT("30s"), &operation));
   assert(!leasehold_operation_wait(operation, UINT64_MAX, &flag) && flag);
+  LeaseholdReleaseStatus status;
+  expect(leasehold_operation_take_status(operation, &status), "is an acquisition");
   assert(!leasehold_operation_take_lease(operation, &lease) && lease != NULL);
   leasehold_operation_free(operation);
   leasehold_lease_free(lease);
