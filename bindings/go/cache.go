@@ -63,8 +63,8 @@ func NewCache[V any](client *Client, name string, c CacheConfig) (*Cache[V], err
 // cached too, and no other error is.
 //
 // A stale value is returned at once, and load refreshes it in another goroutine, whose error or panic is logged.
-// A value that cannot be decoded is loaded again. The result is always what the codec has decoded, so JSON drops
-// unexported fields. The loader runs under a lease, whose loss is handled as in [Lock.With].
+// A value that cannot be decoded is loaded again. The result is always what the codec has decoded.
+// The loader runs under a lease, whose loss is handled as in [Lock.With].
 func (c *Cache[V]) GetOrCompute(ctx context.Context, key string, load func(context.Context) (V, error)) (value V, err error) {
 	entry, err := call(ctx, c.handle, msgCacheGet{Key: key})
 	for err == nil {

@@ -1,18 +1,12 @@
 package leasehold
 
-import "encoding/json"
-
 // Codec converts the values of a [Cache], and the input and the results of a [Saga], to and from bytes.
-// The default is JSON, which clients in other languages can read.
+// The default is JSON, which clients in other languages can read. It fails with [ErrInvalidInput] for a value
+// that it would change, such as a struct with an unexported field that is set and not tagged `json:"-"`.
 type Codec interface {
 	Marshal(value any) ([]byte, error)
 	Unmarshal(data []byte, pointer any) error
 }
-
-type jsonCodec struct{}
-
-func (jsonCodec) Marshal(value any) ([]byte, error)        { return json.Marshal(value) }
-func (jsonCodec) Unmarshal(data []byte, pointer any) error { return json.Unmarshal(data, pointer) }
 
 func codecOrDefault(codec Codec) Codec {
 	if codec == nil {

@@ -106,3 +106,16 @@ func TestCredentialsAreNotPrinted(t *testing.T) {
 	text := fmt.Sprintf("%#v %s", credentials, must(json.Marshal(credentials)))
 	expect(t, strings.Contains(text, "hunter2"), false)
 }
+
+func TestPermanentErrorAfterATimeoutIsNotRetried(t *testing.T) {
+	attempts := 0
+	step := leasehold.SagaStep[int]{Name: "charge", Timeout: 500 * time.Millisecond}
+	step.Action = func(ctx context.Context, _ *leasehold.SagaAttempt[int]) (any, error) {
+		attempts++
+		<-ctx.Done()
+		return nil, leasehold.Permanent(errors.New("declined"))
+	}
+	config := leasehold.SagaConfig[int]{Steps: []leasehold.SagaStep[int]{step}}
+	must(must(leasehold.NewSaga(connect(t, memoryURL()), "a", config)).Run(t.Context(), "1", 0))
+	expect(t, attempts, 1)
+}

@@ -96,7 +96,7 @@ func (j *Job) Cancel() { infallible(j.handle, msgJobCancel{}) }
 // RunOnce calls fn, unless the job is running or has started in the current period, and reports whether it did.
 //
 // Use it inside a scheduler that fires on every host. Periods are counted from the Unix epoch, and a run that
-// fails still uses up its period. A loss is handled as in [Lock.With].
+// fails or is cancelled still uses up its period. A loss is handled as in [Lock.With].
 func (c *Client) RunOnce(ctx context.Context, name string, period time.Duration, fn func(context.Context, Tick) error) (bool, error) {
 	handle, err := open(c.handle, msgOpenJob{Name: name, Every: seconds(period)})
 	if err != nil {

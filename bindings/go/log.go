@@ -13,7 +13,8 @@ var customLogger atomic.Pointer[slog.Logger]
 
 // SetLogger sets the logger for all clients of the process. The default, and nil, is [slog.Default].
 //
-// A lost lease and a problem of which no caller is told are warnings. A fault that was handled is information.
+// A lost lease and a problem of which no caller is told are warnings. A fault that was handled is information,
+// which the default logger gets at the debug level, so that a healthy program prints nothing.
 func SetLogger(logger *slog.Logger) { customLogger.Store(logger) }
 
 func logger() *slog.Logger { return cmp.Or(customLogger.Load(), slog.Default()) }
@@ -25,6 +26,13 @@ var logLevels = map[logLevel]slog.Level{
 	logLevelError: slog.LevelError,
 }
 
+func levelOf(event logEvent) slog.Level {
+	if event.Level == logLevelInfo && customLogger.Load() == nil {
+		return slog.LevelDebug
+	}
+	return logLevels[event.Level]
+}
+
 func forwardLogs(root *native.Handle) error {
 	subscription, err := subscribe(root, msgLogs{})
 	if err != nil {
@@ -33,7 +41,7 @@ func forwardLogs(root *native.Handle) error {
 	go func() {
 		ctx := context.Background()
 		for event := range events[logEvent](ctx, subscription, nil) {
-			logger().Log(ctx, logLevels[event.Level], "leasehold: "+event.Message)
+			logger().Log(ctx, levelOf(event), "leasehold: "+event.Message)
 		}
 	}()
 	return nil

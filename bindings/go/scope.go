@@ -99,13 +99,14 @@ func noValue() ([]byte, error) { return nil, nil }
 
 func describeError(ctx context.Context, err error) request[struct{}] {
 	var unreadable undecodableError
+	isPermanent := errors.As(err, new(permanentError))
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil && (!isPermanent || errors.Is(err, ctx.Err())):
 		return msgReportCancelled{}
 	case errors.As(err, &unreadable):
 		return msgReportUndecodable{Error: describe(unreadable.error)}
 	}
-	return msgReportError{Error: describe(err), Permanent: errors.As(err, new(permanentError))}
+	return msgReportError{Error: describe(err), Permanent: isPermanent}
 }
 
 func describe(err error) thrown {

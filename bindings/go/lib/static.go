@@ -4,7 +4,7 @@
 package lib
 
 /*
-#cgo LDFLAGS: ${SRCDIR}/static/libleasehold_c.a
+#cgo LDFLAGS: ${SRCDIR}/libleasehold_c.a
 #cgo linux LDFLAGS: -lm -ldl -lpthread -Wl,--wrap=dlsym
 #cgo darwin LDFLAGS: -framework CoreFoundation -framework Security -liconv
 
