@@ -9,10 +9,13 @@ type DoubleBarrier struct {
 }
 
 // BarrierMember is the membership of a [DoubleBarrier]. Releasing it leaves without waiting for the others.
-type BarrierMember struct{ *Lease }
+type BarrierMember struct {
+	*Lease
+	lock *Lock
+}
 
 // DoubleBarrier returns a barrier for up to 100 parties. [TTL] sets how long a member that has crashed still
-// counts as present.
+// counts as present. [Wait] limits entering, and then leaving.
 func (c *Client) DoubleBarrier(name string, parties int, options ...Option) *DoubleBarrier {
 	return &DoubleBarrier{c.Lock(name, options...), parties}
 }
@@ -25,7 +28,7 @@ func (b *DoubleBarrier) Enter(ctx context.Context) (*BarrierMember, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &BarrierMember{lease}, nil
+	return &BarrierMember{lease, b.lock}, nil
 }
 
 // With enters the barrier, calls fn, and leaves. If fn fails, it leaves without waiting for the other members.
@@ -49,7 +52,7 @@ func (b *DoubleBarrier) With(ctx context.Context, fn func(context.Context, *Barr
 // [ErrLockLost] if the lease was lost, so that the others may have gone on without this member.
 func (m *BarrierMember) Leave(ctx context.Context) error {
 	defer m.stopWatchingIfEnded()
-	ctx, wait := boundWait(ctx, nil)
+	ctx, wait := m.lock.boundWait(ctx)
 	err := send(ctx, m.Lease, msgLeaveBarrier{Wait: wait})
 	if err != nil && ctx.Err() != nil && m.Held() {
 		_, loss := m.Release()

@@ -119,3 +119,12 @@ func TestPermanentErrorAfterATimeoutIsNotRetried(t *testing.T) {
 	must(must(leasehold.NewSaga(connect(t, memoryURL()), "a", config)).Run(t.Context(), "1", 0))
 	expect(t, attempts, 1)
 }
+
+func TestWaitAlsoLimitsLeavingABarrier(t *testing.T) {
+	client := connect(t, memoryURL())
+	entered := make(chan *leasehold.BarrierMember)
+	go func() { entered <- must(client.DoubleBarrier("a", 2).Enter(t.Context())) }()
+	member := must(client.DoubleBarrier("a", 2, leasehold.Wait(3*time.Second)).Enter(t.Context()))
+	defer (<-entered).Release()
+	expectError(t, member.Leave(t.Context()), leasehold.ErrLockTimeout)
+}
