@@ -85,7 +85,7 @@ type cacheEntry struct {
 	Stale bool `json:"stale"`
 }
 
-// ClientInfo is identifies the process of a holder or waiter, for diagnostics.
+// ClientInfo is the process of a holder or waiter, for diagnostics.
 type ClientInfo struct {
 	// The host name.
 	Host string `json:"host"`
@@ -112,7 +112,7 @@ type columnSQL struct {
 	WhereSQL string `json:"where_sql"`
 }
 
-// credentialsRequest is a new connection needs credentials.
+// credentialsRequest is a request for the credentials of a new connection.
 type credentialsRequest struct {
 	ID int64 `json:"id"`
 }

@@ -59,7 +59,7 @@ export interface CacheEntry {
   readonly stale: boolean;
 }
 
-/** Identifies the process of a holder or waiter, for diagnostics. */
+/** The process of a holder or waiter, for diagnostics. */
 export interface ClientInfo {
   /** The host name. */
   readonly host: string;
@@ -80,7 +80,7 @@ export interface ColumnSql {
   readonly whereSql: string;
 }
 
-/** A new connection needs credentials. */
+/** A request for the credentials of a new connection. */
 export interface CredentialsRequest {
   readonly id: number;
 }

@@ -78,7 +78,7 @@ class CacheEntry:
 
 @dataclass(frozen=True, slots=True)
 class ClientInfo:
-    """Identifies the process of a holder or waiter, for diagnostics."""
+    """The process of a holder or waiter, for diagnostics."""
 
     #: The host name.
     host: str
@@ -103,7 +103,7 @@ class ColumnSql:
 
 @dataclass(frozen=True, slots=True)
 class CredentialsRequest:
-    """A new connection needs credentials."""
+    """A request for the credentials of a new connection."""
 
     id: int
 

@@ -141,7 +141,7 @@ impl Spec for OpenCredentialsChannel {
     }
 }
 
-/// A new connection needs credentials.
+/// A request for the credentials of a new connection.
 #[apply(record)]
 #[schemars(extend("internal" = true))]
 struct CredentialsRequest {

@@ -44,7 +44,7 @@ fn permits(mode: leasehold::LockMode) -> Option<u32> {
     }
 }
 
-/// Identifies the process of a holder or waiter, for diagnostics.
+/// The process of a holder or waiter, for diagnostics.
 #[apply(record)]
 pub(super) struct ClientInfo {
     /// The host name.

@@ -60,7 +60,7 @@ struct CacheEntry: Sendable, Hashable {
     let stale: Bool
 }
 
-/// Identifies the process of a holder or waiter, for diagnostics.
+/// The process of a holder or waiter, for diagnostics.
 public struct ClientInfo: Sendable, Hashable {
     /// The host name.
     public let host: String
@@ -81,7 +81,7 @@ struct ColumnSQL: Sendable, Hashable {
     let whereSQL: String
 }
 
-/// A new connection needs credentials.
+/// A request for the credentials of a new connection.
 struct CredentialsRequest: Sendable, Hashable {
     let id: Int
 }

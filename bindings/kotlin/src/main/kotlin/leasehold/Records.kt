@@ -68,7 +68,7 @@ internal data class CacheEntry(
     override fun hashCode(): Int = values().hashCode()
 }
 
-/** Identifies the process of a holder or waiter, for diagnostics. */
+/** The process of a holder or waiter, for diagnostics. */
 public data class ClientInfo(
     /** The host name. */
     val host: String,
@@ -89,7 +89,7 @@ internal data class ColumnSql(
     val whereSql: String,
 )
 
-/** A new connection needs credentials. */
+/** A request for the credentials of a new connection. */
 internal data class CredentialsRequest(
     val id: Long,
 )
