@@ -42,7 +42,8 @@ fn between<'a>(text: &'a str, open: &'static str, close: char) -> impl Iterator<
 #[test]
 fn relative_links_resolve() {
     for name in &pages() {
-        let text = page(name);
+        // In a code block, a call of a generic Go function looks like a link.
+        let text: String = page(name).split("\n```").step_by(2).collect();
         let dir = root().join(name).parent().expect("a page has a parent directory").to_owned();
         for link in between(&text, "](", ')').filter(|link| !link.contains("://")) {
             let file = link.split('#').next().unwrap_or_default();
