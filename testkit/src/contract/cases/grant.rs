@@ -205,20 +205,20 @@ fn lease_expires_after_ttl_and_lock_delay(fixture: &mut Fixture<'_>) {
 
 fn each_lock_has_its_own_ttl(fixture: &mut Fixture<'_>) {
     let requests: Vec<AcquireRequest> = (1..=20)
-        .map(|seconds| AcquireRequest {
-            ttl: Duration::from_secs(seconds),
+        .map(|minutes| AcquireRequest {
+            ttl: Duration::from_mins(minutes),
             lock_delay: Duration::ZERO,
-            ..fixture.request(&format!("ttl {seconds}"))
+            ..fixture.request(&format!("ttl {minutes}"))
         })
         .collect();
     fixture.acquire_many(&requests, BatchMode::Independent);
     for ended in 1..=20 {
-        fixture.advance(Duration::from_secs(1));
+        fixture.advance(Duration::from_mins(1));
         // Use a single request, because real time also passes on a real server.
         let mut left: Vec<&str> =
             requests[ended..].iter().map(|request| request.name.as_str()).collect();
         left.sort_unstable();
-        assert_eq!(fixture.list("ttl ", None, 100), left, "after {ended} s");
+        assert_eq!(fixture.list("ttl ", None, 100), left, "after {ended} min");
     }
 }
 
