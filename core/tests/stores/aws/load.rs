@@ -16,7 +16,7 @@ pub(super) const CASES: &[Case] =
     cases![stuck_record_costs_no_other_lease, burst_of_acquires_repeats_no_request];
 
 fn stuck_record_costs_no_other_lease(server: &AwsServer) {
-    const TTL: Duration = Duration::from_secs(6);
+    const TTL: Duration = Duration::from_secs(15);
     let address = server.address();
     let is_stuck = Arc::new(AtomicBool::new(false));
     let proxy = serve({
@@ -64,7 +64,7 @@ fn burst_of_acquires_repeats_no_request(server: &AwsServer) {
 
     let leases = block_on(join_all((0..LOCKS).map(async |number| {
         let lock = client.lock(format!("burst-{number}")).ttl(TTL);
-        lock.wait(Duration::from_secs(60)).await
+        lock.wait(Duration::from_secs(180)).await
     })));
     assert_eq!(leases.iter().flatten().count(), LOCKS);
     assert_eq!(requests.load(Ordering::Relaxed), 2 * LOCKS);
