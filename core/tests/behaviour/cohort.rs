@@ -154,11 +154,11 @@ fn many_names_are_independent_locks(target: &Target<'_>) {
             let lock = lock(&client, name).wait(crate::fixture::EXPIRY_TIMEOUT);
             held.push(lock.acquire().await.expect("acquire an uncontended lock"));
         }
-        let mut tokens: Vec<u64> =
-            held.iter().map(|lease| lease.fencing_token().unwrap()).collect();
         assert!(held.iter().all(leasehold::Lease::is_held));
-        tokens.dedup();
-        assert!(tokens.len() > count / 2, "too few distinct fencing tokens");
+        for name in 0..count {
+            let info = other.inspect(&format!("name {name}")).await.expect("inspect");
+            assert_eq!(info.holder_count, 1, "name {name} has no lease of its own in the store");
+        }
         // Release every second lock. Only those must become free.
         let mut index = 0;
         held.retain(|_| {

@@ -87,7 +87,14 @@ pub(crate) enum Action {
 }
 
 impl Draft {
-    pub(crate) fn new(snapshot: Snapshot, local_time: BootTime, earlier: Earlier) -> Self {
+    /// Judges a record at the time of the read that returned it. By a later time, a lease could seem
+    /// expired although it has been renewed since, or although the next read shows it again.
+    pub(crate) fn from_read(snapshot: Snapshot, earlier: Earlier) -> Self {
+        let received = snapshot.clock.received;
+        Self::new(snapshot, received, earlier)
+    }
+
+    fn new(snapshot: Snapshot, local_time: BootTime, earlier: Earlier) -> Self {
         let Snapshot { record, version, clock } = snapshot;
         let latest = clock.latest(local_time);
         // The last write's time is a lower bound too, and keeps a remaining ttl from exceeding the ttl.
@@ -129,7 +136,7 @@ impl Records {
         if snapshot.as_ref().is_err_and(is_lost_connection) {
             snapshot = self.read(key, Traffic::Requests).await;
         }
-        Ok(Draft::new(snapshot?, self.env.now(), Earlier::NotApplied))
+        Ok(Draft::from_read(snapshot?, Earlier::NotApplied))
     }
 
     /// Applies `change` to a record, and returns its result once that is known to be true. It is called
@@ -203,19 +210,21 @@ impl Records {
         change: &mut impl FnMut(&mut Draft) -> Result<T>,
     ) -> Result<Option<T>> {
         let was_read = assumed.is_none();
-        let snapshot = match assumed {
-            Some(snapshot) => snapshot,
-            None => self.read(commit.key, commit.traffic).await?,
+        let mut draft = if let Some(snapshot) = assumed {
+            Draft::new(snapshot, self.env.now(), commit.earlier)
+        } else {
+            let snapshot = self.read(commit.key, commit.traffic).await?;
+            if commit.write_ids.contains(&snapshot.record.write_id) {
+                commit.earlier = Earlier::Applied;
+            }
+            Draft::from_read(snapshot, commit.earlier)
         };
-        if commit.write_ids.contains(&snapshot.record.write_id) {
-            commit.earlier = Earlier::Applied;
-        }
-        let mut draft = Draft::new(snapshot, self.env.now(), commit.earlier);
         let result = change(&mut draft)?;
         if draft.action == Action::None {
             return Ok(was_read.then_some(result));
         }
         let before = draft.clock;
+        let drafted_at = draft.local_time;
         let Some(written) = self.write(commit, draft).await? else { return Ok(None) };
         let after = written.clock;
         // The store's clock has stepped, or the local one has stood still. The expiry may be wrong.
@@ -232,7 +241,7 @@ impl Records {
             return Ok(None);
         }
         if commit.key.kind == Kind::Lock {
-            self.local.set_written(&self.env, &commit.key.name, written);
+            self.local.set_written(&self.env, &commit.key.name, written, drafted_at);
         }
         Ok(Some(result))
     }

@@ -62,8 +62,7 @@ impl Records {
                 }
                 let name = Name::new(record.name())?;
                 let snapshot = Snapshot { record, version: Some(version), clock };
-                // A later time could expire a lease that has been renewed since it was read.
-                let draft = Draft::new(snapshot, clock.received, Earlier::NotApplied);
+                let draft = Draft::from_read(snapshot, Earlier::NotApplied);
                 found.extend(select(&name, &draft)?.map(|value| (name, value)));
             }
             cursor = page.value.next;

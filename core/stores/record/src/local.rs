@@ -27,8 +27,8 @@ struct Inner {
 
 #[derive(Default)]
 struct LocalLock {
-    /// The state that this client last wrote, if that has leases.
-    written: Option<Snapshot>,
+    /// The state that this client last wrote, if that has leases, and when the first of their ttls ends.
+    written: Option<(Snapshot, BootTime)>,
     /// The condition of a write that had no response, and may still grant a lease.
     in_doubt: Option<Option<Version>>,
     /// Another library's holder, and since when it has been seen without a renewal.
@@ -37,15 +37,24 @@ struct LocalLock {
 }
 
 impl LocalState {
-    pub(crate) fn last_written(&self, name: &Name) -> Option<Snapshot> {
-        lock(&self.0).locks.get(name)?.written.clone()
+    /// Returns the state that this client last wrote, while none of its leases can have expired. Its `Date`
+    /// may be a second behind, so a later write could revive a lease that others have seen expire.
+    pub(crate) fn last_written(&self, env: &Env, name: &Name) -> Option<Snapshot> {
+        let (snapshot, valid_until) = lock(&self.0).locks.get(name)?.written.clone()?;
+        (env.now() < valid_until).then_some(snapshot)
     }
 
     /// Remembers an acknowledged write, so that a renewal or release needs no read.
-    pub(crate) fn set_written(&self, env: &Env, name: &Name, snapshot: Snapshot) {
-        let longest = snapshot.record.holders().map(|holder| holder.remaining).max();
-        self.update(env, name, longest.unwrap_or_default(), |local| {
-            local.written = longest.map(|_| snapshot);
+    pub(crate) fn set_written(
+        &self,
+        env: &Env,
+        name: &Name,
+        snapshot: Snapshot,
+        drafted_at: BootTime,
+    ) {
+        let ttl = snapshot.record.shortest_ttl();
+        self.update(env, name, ttl.unwrap_or_default(), |local| {
+            local.written = ttl.map(|ttl| (snapshot, drafted_at + ttl));
         });
     }
 

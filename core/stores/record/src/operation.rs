@@ -53,7 +53,8 @@ impl Records {
                 Operation::Renew(_) | Operation::Release { .. } | Operation::Transfer(_)
             )
         };
-        let assumed = self.local.last_written(name).filter(|_| operations.iter().all(is_by_holder));
+        let last_written = self.local.last_written(&self.env, name);
+        let assumed = last_written.filter(|_| operations.iter().all(is_by_holder));
         let change = |draft: &mut Draft| {
             let mut locks = table::load(&draft.record, name, draft.at.now)?;
             let mut lock = Lock { records: self, name, draft, table: locks.rows(name) };

@@ -46,7 +46,7 @@ pub(crate) struct Lease {
     pub(crate) token: u64,
     /// When others may take the lock.
     pub(crate) until: u64,
-    /// When the ttl ends, for display.
+    /// When the ttl ends, without the margins.
     pub(crate) deadline: u64,
     pub(crate) client: ClientRecord,
 }
@@ -177,6 +177,12 @@ impl Record {
             client_info: lease.client.clone().into_parts().0,
             remaining: Duration::from_micros(lease.until.saturating_sub(self.written_at)),
         })
+    }
+
+    /// Returns how long after the write the first lease's ttl ends, or `None` if there is no lease.
+    pub(crate) fn shortest_ttl(&self) -> Option<Duration> {
+        let deadline = self.leases.iter().map(|lease| lease.deadline).min()?;
+        Some(Duration::from_micros(deadline.saturating_sub(self.written_at)))
     }
 
     /// Returns from when the record may be deleted, in microseconds since the epoch, or `None` if it must

@@ -1,6 +1,8 @@
 //! Simulates the record protocol: production clients on a backend whose writes are delayed, repeated and
 //! unanswered, and whose hosts' clocks differ. Clients are paused and crash, and sweep each other's records.
 
+#[cfg(test)]
+mod expiry;
 mod network;
 mod oracle;
 mod server;
@@ -42,6 +44,10 @@ struct World {
     oracle: Mutex<Oracle>,
     /// One in this many requests has a fault.
     fault_rate: u64,
+    /// How far the clock of one of the store's two hosts is ahead.
+    host_skew: Duration,
+    /// For each node, how long it stalls between the arrival of a response and its use.
+    stalls: [Option<Duration>; NODES + 1],
     /// Tickets that no worker has resumed yet, each with its lock and its fencing token.
     tickets: Mutex<Vec<(String, &'static str, u64)>>,
 }
@@ -68,21 +74,8 @@ pub struct Counts {
 /// # Errors
 /// The first violation of a guarantee.
 pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
-    let random = SeededRandom::new(seed);
-    let clock = || DriftingClock {
-        start: i128::from(SECOND + random.below(1000 * SECOND)),
-        ppb: random.below(1_000_000) as i64 - 500_000,
-    };
-    let clocks: Vec<_> = (0..=NODES).map(|_| clock()).collect();
-    let scheduler = Scheduler::new(seed, &clocks);
-    let world = Arc::new(World {
-        scheduler: Arc::clone(&scheduler),
-        server: Mutex::default(),
-        oracle: Mutex::new(Oracle::new(*counts)),
-        fault_rate: random.choose(&[5, 15, 50]),
-        tickets: Mutex::default(),
-        random,
-    });
+    let world = Arc::new(World::new(seed, *counts));
+    let scheduler = Arc::clone(&world.scheduler);
     (0..NODES).for_each(|node| world.start_process(node));
     world.schedule_process_faults();
     let has_failed = || lock(&world.oracle).violation.is_some();
@@ -105,6 +98,25 @@ pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
 }
 
 impl World {
+    fn new(seed: u64, counts: Counts) -> Self {
+        let random = SeededRandom::new(seed);
+        let clock = || DriftingClock {
+            start: i128::from(SECOND + random.below(1000 * SECOND)),
+            ppb: random.below(1_000_000) as i64 - 500_000,
+        };
+        let clocks: Vec<_> = (0..=NODES).map(|_| clock()).collect();
+        Self {
+            scheduler: Scheduler::new(seed, &clocks),
+            server: Mutex::default(),
+            oracle: Mutex::new(Oracle::new(counts)),
+            fault_rate: random.choose(&[5, 15, 50]),
+            host_skew: CLOCK_SKEW,
+            stalls: Default::default(),
+            tickets: Mutex::default(),
+            random,
+        }
+    }
+
     fn is_active(&self) -> bool {
         self.scheduler.now() < ACTIVE
     }

@@ -11,8 +11,8 @@ use leasehold_record::{
 };
 use tokio::sync::mpsc;
 
+use super::World;
 use super::server::Server;
-use super::{CLOCK_SKEW, World};
 use crate::sim::scheduler::Incarnation;
 use crate::sim::{MS, SECOND};
 
@@ -72,7 +72,7 @@ impl SimBackend {
             scheduler.schedule(scheduler.now() + request_delay, move || {
                 let value = request(&mut lock(&world.server));
                 let now = world.scheduler.now();
-                let skew = world.random.choose(&[0, CLOCK_SKEW.as_nanos() as u64]);
+                let skew = world.random.choose(&[0, world.host_skew.as_nanos() as u64]);
                 let response = (value, (EPOCH + now + skew) / SECOND);
                 if let Some(delay) = response_delay {
                     world.scheduler.schedule(now + delay, move || drop(sender.send(response)));
@@ -85,7 +85,11 @@ impl SimBackend {
         let env = scheduler.env(self.process);
         let response = timeout_at(&env, sent + TIMEOUT, responses.recv()).await;
         let (value, date) = response.flatten().ok_or_else(Error::no_response)?;
-        Ok(Dated { value, date, sent, received: env.now() })
+        let received = env.now();
+        if let Some(stall) = self.world.stalls[self.process.node] {
+            env.sleep_until(received + stall).await;
+        }
+        Ok(Dated { value, date, sent, received })
     }
 }
 
