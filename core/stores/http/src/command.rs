@@ -21,7 +21,22 @@ pub struct CommandOutput {
     pub stderr: Vec<u8>,
 }
 
-/// Runs `command` without input.
+/// What ends the wait for a program.
+enum Event {
+    Printed(Vec<u8>),
+    Cancelled,
+}
+
+struct CancelOnDrop(mpsc::Sender<Event>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.send(Event::Cancelled);
+    }
+}
+
+/// Runs `command` without input. Dropping the future kills the program, but not its children, so that
+/// the retries of one that hangs do not accumulate.
 ///
 /// It waits on a thread of its own. Tokio's processes would install a handler for SIGCHLD in the
 /// application.
@@ -30,17 +45,32 @@ pub struct CommandOutput {
 /// If the program or a thread cannot be started.
 pub async fn run_command(command: Command) -> io::Result<CommandOutput> {
     let (sender, receiver) = oneshot::channel();
-    thread("leasehold-exec", move || drop(sender.send(run(command))))?;
+    let (notifier, events) = mpsc::channel();
+    let _cancel = CancelOnDrop(notifier.clone());
+    thread("leasehold-exec", move || drop(sender.send(run(command, notifier, &events))))?;
     receiver.await.map_err(io::Error::other)?
 }
 
-fn run(mut command: Command) -> io::Result<CommandOutput> {
+fn run(
+    mut command: Command,
+    notifier: mpsc::Sender<Event>,
+    events: &mpsc::Receiver<Event>,
+) -> io::Result<CommandOutput> {
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let (sender, message) = mpsc::channel();
     let stderr = child.stderr.take();
     thread("leasehold-exec", move || drop(sender.send(read_all(stderr))))?;
-    let stdout = read_all(child.stdout.take());
+    let stdout = child.stdout.take();
+    thread("leasehold-exec", move || drop(notifier.send(Event::Printed(read_all(stdout)))))?;
+    let Ok(Event::Printed(stdout)) = events.recv() else {
+        // If the application has reaped it, its id may belong to another process.
+        if child.try_wait()?.is_none() {
+            child.kill()?;
+            child.wait()?;
+        }
+        return Err(io::ErrorKind::Interrupted.into());
+    };
     let code = match child.wait() {
         Ok(status) => status.code().unwrap_or(-1),
         // The application ignores SIGCHLD, or reaps all children, as a process 1 does.
@@ -55,4 +85,26 @@ fn read_all(pipe: Option<impl Read>) -> Vec<u8> {
     let mut bytes = Vec::new();
     let _ = pipe.map(|mut pipe| pipe.read_to_end(&mut bytes));
     bytes
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_program_is_killed_when_its_caller_gives_up() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("pipe");
+        assert!(Command::new("mkfifo").arg(&path).status().expect("mkfifo starts").success());
+        let mut command = Command::new("sh");
+        command.args(["-c", r#"exec 3>"$0"; sleep 30 3>&-; echo survived >&3"#]).arg(&path);
+        let mut running = Box::pin(run_command(command));
+        assert!(running.as_mut().now_or_never().is_none());
+        // It opens once the program has started, and ends with the program.
+        let pipe = std::fs::File::open(&path).expect("the pipe opens");
+        drop(running);
+        assert_eq!(io::read_to_string(pipe).expect("text"), "");
+    }
 }
