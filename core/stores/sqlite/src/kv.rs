@@ -11,9 +11,10 @@ use leasehold_engine::raw::{BootTime, KvEntry, KvStore, Timestamp, WatchResponse
 use leasehold_engine::{BoxFuture, Name, Result};
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
+use super::columns::{from_sql_time, to_sql_time};
 use super::db::Blocking;
 use super::store::{Inner, SqliteStore};
-use super::table::{SqlError, from_sql_time, to_sql_time};
+use super::table::SqlError;
 
 const MISSING_FILE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 

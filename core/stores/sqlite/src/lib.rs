@@ -5,6 +5,7 @@
 //! leases. After the commit, a waiter's process is notified of a hand-off by a datagram.
 
 mod boot_id;
+mod columns;
 mod db;
 mod diagnose;
 mod file;

@@ -9,8 +9,9 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension};
 
 use super::boot_id::BootLock;
+use super::columns::to_sql_time;
 use super::file::db_error;
-use super::table::{SqlError, to_sql_time};
+use super::table::SqlError;
 
 /// The `application_id` that identifies a leasehold database: "lsho" in ASCII.
 const APPLICATION_ID: i32 = 0x6c73_686f;
