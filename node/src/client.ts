@@ -2,24 +2,22 @@
 
 import { Batcher, type BatcherOptions } from "./batcher.js";
 import { Cache, type CacheOptions } from "./cache.js";
-import { ClientBase, encodePage, openClient } from "./client-base.js";
-import type { ClientOptions, ListOptions } from "./client-base.js";
+import { ClientBase, type ListOptions, encodePage } from "./client-base.js";
 import { CountDownLatch, type CountDownLatchOptions } from "./count-down-latch.js";
 import { table } from "./dispatcher.js";
 import { DoubleBarrier } from "./double-barrier.js";
 import { Election } from "./election.js";
-import { InvalidInputError } from "./errors.js";
 import { Job, runOnce } from "./job.js";
 import type { JobCallback, JobOptions, RunOnceOptions, Tick } from "./job.js";
 import { Lease } from "./lease.js";
 import { Lock, type LockCallback } from "./lock.js";
-import { ROOT, acquire, call, callSync } from "./messages.js";
+import { acquire, call, callSync } from "./messages.js";
 import { acquireAll, tryAcquireEach } from "./multi-lock.js";
 import type { LockLike, MultiLease, MultiLockCallback } from "./multi-lock.js";
 import { ABORT_KEYS } from "./options.js";
 import type { AbortOptions, Duration, LockOptions, TryOptions } from "./options.js";
 import { type Owner, decodeOwner } from "./owner.js";
-import { INSPECT, environmentUrl } from "./platform.js";
+import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
 import { RateLimiter, type RateLimiterOptions } from "./rate-limiter.js";
 import type { DeadlockStats, JobRun, LockInfo } from "./records.js";
@@ -29,52 +27,7 @@ import { Saga, type SagaOptions, type SagaStep } from "./saga.js";
 import { forbidUsing, runWithLease, splitArguments } from "./scope.js";
 import type { ScopeArguments, TryResult } from "./scope.js";
 import { Semaphore } from "./semaphore.js";
-import { rejectSurplus, requireOptions, requireString, typeError } from "./validate.js";
-
-/**
- * Creates a client of a store. It connects on first use; call `ping()` to check the store.
- *
- * Without arguments it uses `LEASEHOLD_URL`, or else the SQLite file
- * `~/.local/state/leasehold/locks.db`, which only excludes this user's processes on this host.
- *
- * @param args - The store's URL, and optionally the client's options. A URL is one such as
- *   `redis://host`, `postgres://user@host/db`, `sqlite:///path`, `memory://name` (shared within the
- *   process) or `memory://` (private).
- * @throws `InvalidInputError` if the URL or an option is invalid.
- * @throws `UnsupportedError` if this version lacks the store.
- * @throws `TypeError` for `connect(undefined)`, so that an unset variable cannot select the SQLite
- *   file.
- * @example
- * ```js
- * const locks = connect("memory://");
- * await locks.ping();
- * await locks.close();
- * ```
- */
-export function connect(...args: [] | [url: string, options?: ClientOptions | undefined]): Client {
-  rejectSurplus("connect", args, 2);
-  const [url, options] = args.length === 0 ? [defaultUrl()] : args;
-  if (typeof url !== "string") {
-    throw typeError("the store URL", url, "a string, or no argument for the default store");
-  }
-  const createSpec = (client: protocol.ClientSpec): protocol.Spec =>
-    protocol.connect({ url: requireString("the store URL", url), client });
-  return new Client(openClient(ROOT, options, createSpec));
-}
-
-/**
- * Returns the URL that `connect()` uses, so that it can be combined with options. Throws
- * `InvalidInputError` if `LEASEHOLD_URL` is empty.
- */
-export function defaultUrl(): string {
-  const url = environmentUrl();
-  if (url === "") {
-    throw new InvalidInputError(
-      "LEASEHOLD_URL is empty: set it to a store URL, or unset it to lock on this host only",
-    );
-  }
-  return url ?? callSync(ROOT, protocol.defaultUrl({ ignore_environment: true }));
-}
+import { requireOptions, requireString } from "./validate.js";
 
 /**
  * A connection to one store, from `connect`. Share it within a thread; each worker needs its own.

@@ -25,7 +25,8 @@ export type {
   ListOptions,
   LockEventStream,
 } from "./client-base.js";
-export { Client, connect, defaultUrl } from "./client.js";
+export { Client } from "./client.js";
+export { connect, defaultUrl } from "./connect.js";
 export type { Codec } from "./codec.js";
 export type { Config, LockConfig } from "./config.js";
 export { CountDownLatch } from "./count-down-latch.js";

@@ -2,7 +2,8 @@
 
 import { requireTransport } from "./connector.js";
 import type { ClientOptions } from "./shared/client-base.js";
-import { type Client, connect as connectToUrl } from "./shared/client.js";
+import type { Client } from "./shared/client.js";
+import { connect as connectToUrl } from "./shared/connect.js";
 import type { RedisTransport } from "./transports/transport.js";
 
 /**
