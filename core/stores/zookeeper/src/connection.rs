@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use leasehold_engine::raw::Env;
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::runtime::timeout_at;
@@ -19,8 +20,8 @@ use super::ZooKeeperUrl;
 use super::error::{convert, convert_connect, unavailable};
 use super::probe::{Probe, probe};
 
-/// How long a first connection may take before the servers are probed, and how long that may take.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a first connection may take before the servers are probed.
+const PROBE_DELAY: Duration = Duration::from_millis(500);
 
 /// The fork generation in which the crate's reactor was started.
 static REACTOR_GENERATION: AtomicU64 = AtomicU64::new(NOT_STARTED);
@@ -65,21 +66,7 @@ impl Connection {
             let _scope = spawns_core::enter(&spawner);
             connect.as_mut().poll(context)
         });
-        let mut client = pin!(client);
-        let quick = timeout_at(&env, env.now() + PROBE_TIMEOUT, &mut client).await;
-        let mut advice = None;
-        if !matches!(quick, Some(Ok(_))) && !env.has_server_replied() {
-            match timeout_at(&env, env.now() + PROBE_TIMEOUT, probe(&url)).await {
-                Some(Probe::Replied) => env.record_server_reply(),
-                Some(Probe::HandshakeFailed(found)) => advice = Some(found),
-                Some(Probe::Silent) | None => {}
-            }
-        }
-        let client = match quick {
-            Some(result) => result,
-            None => client.await,
-        };
-        Ok(Self { client: client.map_err(|error| convert_connect(&url, error, advice))?, url, env })
+        Ok(Self { client: connect_or_probe(&url, &env, client).await?, url, env })
     }
 
     /// Waits for the response to a request.
@@ -145,6 +132,42 @@ impl Connection {
     pub(super) fn root(&self) -> &str {
         if self.url.path.is_empty() { "/" } else { &self.url.path }
     }
+}
+
+/// Waits for `connect`. If that is slow or fails, it also finds out whether the URL leads to ZooKeeper.
+async fn connect_or_probe(
+    url: &ZooKeeperUrl,
+    env: &Env,
+    connect: impl Future<Output = Result<zk::Client, zk::Error>>,
+) -> Result<zk::Client> {
+    let mut connect = pin!(connect);
+    let mut advice = pin!(check_url(url, env));
+    let result = match timeout_at(env, env.now() + PROBE_DELAY, &mut connect).await {
+        Some(result) => result,
+        None => match select(connect, &mut advice).await {
+            Either::Left((result, _)) => result,
+            Either::Right((advice, connect)) => {
+                return connect.await.map_err(|error| convert_connect(url, error, advice));
+            }
+        },
+    };
+    match result {
+        Ok(client) => Ok(client),
+        Err(error) => Err(convert_connect(url, error, advice.await)),
+    }
+}
+
+/// Records a server's reply to a probe. Returns advice if the TLS handshake has failed.
+async fn check_url(url: &ZooKeeperUrl, env: &Env) -> Option<&'static str> {
+    if env.has_server_replied() {
+        return None;
+    }
+    match timeout_at(env, env.now() + url.connection_timeout, probe(url)).await? {
+        Probe::Replied => env.record_server_reply(),
+        Probe::HandshakeFailed(advice) => return Some(advice),
+        Probe::Silent => {}
+    }
+    None
 }
 
 /// Runs the crate's session task.

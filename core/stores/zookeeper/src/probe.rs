@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use futures_util::future::select_ok;
+use futures_util::future::{TryFutureExt, select_ok};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -29,7 +29,11 @@ pub(super) enum Probe {
 
 /// Asks all of the URL's servers, until one replies.
 pub(super) async fn probe(url: &ZooKeeperUrl) -> Probe {
-    let asks: Vec<_> = url.endpoints.iter().map(|endpoint| Box::pin(ask(url, endpoint))).collect();
+    // A server that leaves its quorum closes all connections, including that of a probe.
+    let mut asks = Vec::new();
+    for endpoint in &url.endpoints {
+        asks.push(Box::pin(ask(url, endpoint).or_else(|_| ask(url, endpoint))));
+    }
     match select_ok(asks).await {
         Ok(_) => Probe::Replied,
         Err(error) => tls::handshake_advice(&error).map_or(Probe::Silent, Probe::HandshakeFailed),

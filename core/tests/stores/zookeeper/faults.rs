@@ -1,6 +1,6 @@
 //! Failures of servers and of the network.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use leasehold::{Client, ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
@@ -113,12 +113,21 @@ pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &Zoo
     servers.kill(3 - first_leader - leader);
     assert!(block_on(lease.extend(SHORT_TTL)).is_err());
     assert_eq!(block_on(lease.lost()), LostReason::StoreUnreachable);
-    // The server that is left tells a new client that the URL is right.
-    let newcomer = connect(&servers.url());
-    let error = newcomer.lock("z").wait(Duration::from_secs(6)).acquire_blocking().unwrap_err();
-    assert!(error.message().contains("when the wait for"), "{error:?}");
+    // The server that is left tells a new client that the URL is right, even if it is slow.
+    assert_new_client_waits(&servers.url());
+    let proxy = Proxy::start(servers.addresses()[leader]);
+    proxy.set(Selector::All, Direction::ToClient, Fault::Delay(Duration::from_millis(600)));
+    assert_new_client_waits(&servers.url_with(&proxy.address().to_string()));
     servers.restart_killed();
     assert!(acquire(&holder, "z", TTL).fencing_token().unwrap() > lease.fencing_token().unwrap());
+}
+
+fn assert_new_client_waits(url: &str) {
+    let wait = Duration::from_secs(6);
+    let started = Instant::now();
+    let error = connect(url).lock("z").wait(wait).acquire_blocking().expect_err("no quorum");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
+    assert!(started.elapsed() >= wait, "gave up after {:?}: {error:?}", started.elapsed());
 }
 
 /// The stall lasts until a client with a shorter timeout has given up.
