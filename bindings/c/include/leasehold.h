@@ -7,6 +7,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+// Marks the functions that return an error. A caller that ignores one may go on without the lock.
+#if defined(__GNUC__) || defined(__clang__)
+#define LEASEHOLD_MUST_USE __attribute__((warn_unused_result))
+#else
+#define LEASEHOLD_MUST_USE
+#endif
+
 // The version of the functions and types in this header. It increases if one changes incompatibly.
 #define LEASEHOLD_ABI_VERSION 1
 
@@ -74,30 +81,35 @@ const char *leasehold_version(void);
 void leasehold_buffer_free(LeaseholdBuffer *buffer);
 
 // Creates a queue.
-LeaseholdBuffer *leasehold_queue_new(LeaseholdQueue **result);
+LEASEHOLD_MUST_USE LeaseholdBuffer *leasehold_queue_new(LeaseholdQueue **result);
 
 // Frees a queue.
 void leasehold_queue_free(LeaseholdQueue *queue);
 
 // Returns a file descriptor that is readable while there are ids, or -1 on Windows. Do not read or close it.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_queue_descriptor(const LeaseholdQueue *queue,
                                             int32_t *result);
 
 // Blocks until there are ids, at most for `timeout_ms`. The result is whether there are any.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_queue_wait(const LeaseholdQueue *queue,
                                       uint64_t timeout_ms,
                                       bool *result);
 
 // Takes all ids. The buffer's `bytes` has eight for each, in the machine's byte order.
-LeaseholdBuffer *leasehold_queue_drain(const LeaseholdQueue *queue, LeaseholdBuffer **result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_queue_drain(const LeaseholdQueue *queue,
+                                       LeaseholdBuffer **result);
 
 // Creates an empty handle, which accepts the messages that need no object, such as `Connect`.
-LeaseholdBuffer *leasehold_handle_new(LeaseholdHandle **result);
+LEASEHOLD_MUST_USE LeaseholdBuffer *leasehold_handle_new(LeaseholdHandle **result);
 
 // Frees a handle. Its operations and leases go on.
 void leasehold_handle_free(LeaseholdHandle *handle);
 
 // Sends a message that opens another handle.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_open(const LeaseholdHandle *handle,
                                        const char *name,
                                        size_t name_len,
@@ -106,6 +118,7 @@ LeaseholdBuffer *leasehold_handle_open(const LeaseholdHandle *handle,
                                        LeaseholdHandle **result);
 
 // Starts a request, which ends with a response.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_start(const LeaseholdHandle *handle,
                                         const char *name,
                                         size_t name_len,
@@ -116,6 +129,7 @@ LeaseholdBuffer *leasehold_handle_start(const LeaseholdHandle *handle,
                                         LeaseholdOperation **result);
 
 // Starts an acquisition, which ends with a lease.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_acquire(const LeaseholdHandle *handle,
                                           const char *name,
                                           size_t name_len,
@@ -128,6 +142,7 @@ LeaseholdBuffer *leasehold_handle_acquire(const LeaseholdHandle *handle,
 // Starts to acquire the lock `name` of a client. `options` is from the message `ParseOptions`, or null.
 // `owner` is an id in hexadecimal, and `wait` a duration such as "5s" that replaces that of the options.
 // Both may be empty.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_lock(const LeaseholdHandle *handle,
                                        const LeaseholdHandle *options,
                                        const char *name,
@@ -139,6 +154,7 @@ LeaseholdBuffer *leasehold_handle_lock(const LeaseholdHandle *handle,
                                        LeaseholdOperation **result);
 
 // Like `leasehold_handle_lock`, but the operation has no lease if the lock is busy.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_try_lock(const LeaseholdHandle *handle,
                                            const LeaseholdHandle *options,
                                            const char *name,
@@ -148,6 +164,7 @@ LeaseholdBuffer *leasehold_handle_try_lock(const LeaseholdHandle *handle,
                                            LeaseholdOperation **result);
 
 // Sends a message that opens a stream of events.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_subscribe(const LeaseholdHandle *handle,
                                             const char *name,
                                             size_t name_len,
@@ -156,17 +173,20 @@ LeaseholdBuffer *leasehold_handle_subscribe(const LeaseholdHandle *handle,
                                             LeaseholdSubscription **result);
 
 // Creates a handle with the objects of both, for a message that needs two.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_join(const LeaseholdHandle *handle,
                                        const LeaseholdHandle *other,
                                        LeaseholdHandle **result);
 
 // Creates a handle for a caller that runs under `leases`. A closing client lets such work go on.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_under(const LeaseholdHandle *handle,
                                         const LeaseholdLease *const *leases,
                                         size_t leases_len,
                                         LeaseholdHandle **result);
 
 // Creates a handle whose acquisitions report their spans to `tracer`, which is from `OpenTracer`.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_handle_traced(const LeaseholdHandle *handle,
                                          const LeaseholdHandle *tracer,
                                          const char *traceparent,
@@ -177,80 +197,105 @@ LeaseholdBuffer *leasehold_handle_traced(const LeaseholdHandle *handle,
 void leasehold_lease_free(LeaseholdLease *lease);
 
 // Starts the release, which cannot be cancelled.
-LeaseholdBuffer *leasehold_lease_release(const LeaseholdLease *lease, LeaseholdOperation **result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_release(const LeaseholdLease *lease,
+                                         LeaseholdOperation **result);
 
 // Creates the handle for messages about this lease, such as `Extend`.
-LeaseholdBuffer *leasehold_lease_handle(const LeaseholdLease *lease, LeaseholdHandle **result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_handle(const LeaseholdLease *lease,
+                                        LeaseholdHandle **result);
 
 // Returns the lease at `index` of a multi-lock, or null after the last.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_lease_part(const LeaseholdLease *lease,
                                       size_t index,
                                       LeaseholdLease **result);
 
 // Returns the lock's name, or the names separated by commas.
-LeaseholdBuffer *leasehold_lease_name(const LeaseholdLease *lease, LeaseholdBuffer **result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_name(const LeaseholdLease *lease,
+                                      LeaseholdBuffer **result);
 
 // Returns the fencing token. It fails with `UNSUPPORTED` if the lease has none.
-LeaseholdBuffer *leasehold_lease_fencing_token(const LeaseholdLease *lease, uint64_t *result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_fencing_token(const LeaseholdLease *lease,
+                                               uint64_t *result);
 
 // Returns whether all leases are held. It reads the clock, so it is right after a pause.
-LeaseholdBuffer *leasehold_lease_is_held(const LeaseholdLease *lease, bool *result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_is_held(const LeaseholdLease *lease,
+                                         bool *result);
 
 // Returns whether at least one lease is held.
-LeaseholdBuffer *leasehold_lease_any_held(const LeaseholdLease *lease, bool *result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_any_held(const LeaseholdLease *lease,
+                                          bool *result);
 
 // Returns how many nanoseconds all leases stay valid without a renewal.
-LeaseholdBuffer *leasehold_lease_remaining_ns(const LeaseholdLease *lease, uint64_t *result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_remaining_ns(const LeaseholdLease *lease,
+                                              uint64_t *result);
 
 // Returns why a lease was lost, such as "expired", or null if none was.
-LeaseholdBuffer *leasehold_lease_lost_reason(const LeaseholdLease *lease, LeaseholdBuffer **result);
+LEASEHOLD_MUST_USE
+LeaseholdBuffer *leasehold_lease_lost_reason(const LeaseholdLease *lease,
+                                             LeaseholdBuffer **result);
 
 // Pushes `id` to `queue` when a lease is lost, or now if one is. Nothing is pushed after a release.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_lease_notify_lost(const LeaseholdLease *lease,
                                              const LeaseholdQueue *queue,
                                              uint64_t id);
 
 // Declares that the work under this lease passes it to `leasehold_handle_under`.
-LeaseholdBuffer *leasehold_lease_set_scoped(const LeaseholdLease *lease);
+LEASEHOLD_MUST_USE LeaseholdBuffer *leasehold_lease_set_scoped(const LeaseholdLease *lease);
 
 // Frees an operation. That cancels it if it can be cancelled, and releases a lease that was never taken.
 void leasehold_operation_free(LeaseholdOperation *operation);
 
 // Blocks until the operation has finished, at most for `timeout_ms`. The result is whether it has.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_operation_wait(const LeaseholdOperation *operation,
                                           uint64_t timeout_ms,
                                           bool *result);
 
 // Pushes `id` to `queue` when the operation finishes. The result is false, and nothing is pushed, if it has.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_operation_notify(const LeaseholdOperation *operation,
                                             const LeaseholdQueue *queue,
                                             uint64_t id,
                                             bool *result);
 
 // Returns the response of a finished request, or its error.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_operation_take_response(const LeaseholdOperation *operation,
                                                    LeaseholdBuffer **result);
 
 // Returns the lease of a finished acquisition, or its error. The lease is null if the lock is busy.
 // From now on, it stays held until it is released or lost.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_operation_take_lease(const LeaseholdOperation *operation,
                                                 LeaseholdLease **result);
 
 // Returns the status of a finished release.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_operation_take_status(const LeaseholdOperation *operation,
                                                  LeaseholdReleaseStatus *result);
 
 // Stops an operation that can be cancelled, or releases its lease even if that was taken.
-LeaseholdBuffer *leasehold_operation_cancel(const LeaseholdOperation *operation);
+LEASEHOLD_MUST_USE LeaseholdBuffer *leasehold_operation_cancel(const LeaseholdOperation *operation);
 
 // Frees a subscription, which ends it.
 void leasehold_subscription_free(LeaseholdSubscription *subscription);
 
 // Starts to wait for an event. The response is `true` if there is one, and `false` at the end.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_subscription_ready(const LeaseholdSubscription *subscription,
                                               LeaseholdOperation **result);
 
 // Takes the event that has been found, or returns null if another caller has taken it.
+LEASEHOLD_MUST_USE
 LeaseholdBuffer *leasehold_subscription_try_next(const LeaseholdSubscription *subscription,
                                                  LeaseholdBuffer **result);
 

@@ -11,6 +11,7 @@ use crate::boundary::{free, into_c, object, produce};
 pub struct LeaseholdQueue(pub(crate) CompletionQueue);
 
 /// Creates a queue.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_queue_new(
     result: *mut *mut LeaseholdQueue,
@@ -27,6 +28,7 @@ pub unsafe extern "C" fn leasehold_queue_free(queue: *mut LeaseholdQueue) {
 }
 
 /// Returns a file descriptor that is readable while there are ids, or -1 on Windows. Do not read or close it.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_queue_descriptor(
     queue: *const LeaseholdQueue,
@@ -37,6 +39,7 @@ pub unsafe extern "C" fn leasehold_queue_descriptor(
 }
 
 /// Blocks until there are ids, at most for `timeout_ms`. The result is whether there are any.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_queue_wait(
     queue: *const LeaseholdQueue,
@@ -52,6 +55,7 @@ pub unsafe extern "C" fn leasehold_queue_wait(
 }
 
 /// Takes all ids. The buffer's `bytes` has eight for each, in the machine's byte order.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_queue_drain(
     queue: *const LeaseholdQueue,

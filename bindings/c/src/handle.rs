@@ -11,6 +11,7 @@ use crate::{LeaseholdBuffer, LeaseholdLease, LeaseholdOperation, LeaseholdSubscr
 pub struct LeaseholdHandle(pub(crate) Handle);
 
 /// Creates an empty handle, which accepts the messages that need no object, such as `Connect`.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_new(
     result: *mut *mut LeaseholdHandle,
@@ -27,6 +28,7 @@ pub unsafe extern "C" fn leasehold_handle_free(handle: *mut LeaseholdHandle) {
 }
 
 /// Sends a message that opens another handle.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_open(
     handle: *const LeaseholdHandle,
@@ -48,6 +50,7 @@ pub unsafe extern "C" fn leasehold_handle_open(
 }
 
 /// Starts a request, which ends with a response.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_start(
     handle: *const LeaseholdHandle,
@@ -74,6 +77,7 @@ pub unsafe extern "C" fn leasehold_handle_start(
 }
 
 /// Starts an acquisition, which ends with a lease.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_acquire(
     handle: *const LeaseholdHandle,
@@ -102,6 +106,7 @@ pub unsafe extern "C" fn leasehold_handle_acquire(
 /// Starts to acquire the lock `name` of a client. `options` is from the message `ParseOptions`, or null.
 /// `owner` is an id in hexadecimal, and `wait` a duration such as "5s" that replaces that of the options.
 /// Both may be empty.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_lock(
     handle: *const LeaseholdHandle,
@@ -130,6 +135,7 @@ pub unsafe extern "C" fn leasehold_handle_lock(
 }
 
 /// Like `leasehold_handle_lock`, but the operation has no lease if the lock is busy.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_try_lock(
     handle: *const LeaseholdHandle,
@@ -156,6 +162,7 @@ pub unsafe extern "C" fn leasehold_handle_try_lock(
 }
 
 /// Sends a message that opens a stream of events.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_subscribe(
     handle: *const LeaseholdHandle,
@@ -177,6 +184,7 @@ pub unsafe extern "C" fn leasehold_handle_subscribe(
 }
 
 /// Creates a handle with the objects of both, for a message that needs two.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_join(
     handle: *const LeaseholdHandle,
@@ -193,6 +201,7 @@ pub unsafe extern "C" fn leasehold_handle_join(
 }
 
 /// Creates a handle for a caller that runs under `leases`. A closing client lets such work go on.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_under(
     handle: *const LeaseholdHandle,
@@ -213,6 +222,7 @@ pub unsafe extern "C" fn leasehold_handle_under(
 }
 
 /// Creates a handle whose acquisitions report their spans to `tracer`, which is from `OpenTracer`.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_handle_traced(
     handle: *const LeaseholdHandle,

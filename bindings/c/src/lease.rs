@@ -18,6 +18,7 @@ pub unsafe extern "C" fn leasehold_lease_free(lease: *mut LeaseholdLease) {
 }
 
 /// Starts the release, which cannot be cancelled.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_release(
     lease: *const LeaseholdLease,
@@ -30,6 +31,7 @@ pub unsafe extern "C" fn leasehold_lease_release(
 }
 
 /// Creates the handle for messages about this lease, such as `Extend`.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_handle(
     lease: *const LeaseholdLease,
@@ -40,6 +42,7 @@ pub unsafe extern "C" fn leasehold_lease_handle(
 }
 
 /// Returns the lease at `index` of a multi-lock, or null after the last.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_part(
     lease: *const LeaseholdLease,
@@ -56,6 +59,7 @@ pub unsafe extern "C" fn leasehold_lease_part(
 }
 
 /// Returns the lock's name, or the names separated by commas.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_name(
     lease: *const LeaseholdLease,
@@ -70,6 +74,7 @@ pub unsafe extern "C" fn leasehold_lease_name(
 }
 
 /// Returns the fencing token. It fails with `UNSUPPORTED` if the lease has none.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_fencing_token(
     lease: *const LeaseholdLease,
@@ -80,6 +85,7 @@ pub unsafe extern "C" fn leasehold_lease_fencing_token(
 }
 
 /// Returns whether all leases are held. It reads the clock, so it is right after a pause.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_is_held(
     lease: *const LeaseholdLease,
@@ -90,6 +96,7 @@ pub unsafe extern "C" fn leasehold_lease_is_held(
 }
 
 /// Returns whether at least one lease is held.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_any_held(
     lease: *const LeaseholdLease,
@@ -100,6 +107,7 @@ pub unsafe extern "C" fn leasehold_lease_any_held(
 }
 
 /// Returns how many nanoseconds all leases stay valid without a renewal.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_remaining_ns(
     lease: *const LeaseholdLease,
@@ -114,6 +122,7 @@ pub unsafe extern "C" fn leasehold_lease_remaining_ns(
 }
 
 /// Returns why a lease was lost, such as "expired", or null if none was.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_lost_reason(
     lease: *const LeaseholdLease,
@@ -129,6 +138,7 @@ pub unsafe extern "C" fn leasehold_lease_lost_reason(
 }
 
 /// Pushes `id` to `queue` when a lease is lost, or now if one is. Nothing is pushed after a release.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_notify_lost(
     lease: *const LeaseholdLease,
@@ -145,6 +155,7 @@ pub unsafe extern "C" fn leasehold_lease_notify_lost(
 }
 
 /// Declares that the work under this lease passes it to `leasehold_handle_under`.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_lease_set_scoped(
     lease: *const LeaseholdLease,

@@ -58,6 +58,7 @@ pub unsafe extern "C" fn leasehold_operation_free(operation: *mut LeaseholdOpera
 }
 
 /// Blocks until the operation has finished, at most for `timeout_ms`. The result is whether it has.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_operation_wait(
     operation: *const LeaseholdOperation,
@@ -73,6 +74,7 @@ pub unsafe extern "C" fn leasehold_operation_wait(
 }
 
 /// Pushes `id` to `queue` when the operation finishes. The result is false, and nothing is pushed, if it has.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_operation_notify(
     operation: *const LeaseholdOperation,
@@ -89,6 +91,7 @@ pub unsafe extern "C" fn leasehold_operation_notify(
 }
 
 /// Returns the response of a finished request, or its error.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_operation_take_response(
     operation: *const LeaseholdOperation,
@@ -106,6 +109,7 @@ pub unsafe extern "C" fn leasehold_operation_take_response(
 
 /// Returns the lease of a finished acquisition, or its error. The lease is null if the lock is busy.
 /// From now on, it stays held until it is released or lost.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_operation_take_lease(
     operation: *const LeaseholdOperation,
@@ -121,6 +125,7 @@ pub unsafe extern "C" fn leasehold_operation_take_lease(
 }
 
 /// Returns the status of a finished release.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_operation_take_status(
     operation: *const LeaseholdOperation,
@@ -135,6 +140,7 @@ pub unsafe extern "C" fn leasehold_operation_take_status(
 }
 
 /// Stops an operation that can be cancelled, or releases its lease even if that was taken.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_operation_cancel(
     operation: *const LeaseholdOperation,

@@ -18,6 +18,7 @@ pub unsafe extern "C" fn leasehold_subscription_free(subscription: *mut Leasehol
 }
 
 /// Starts to wait for an event. The response is `true` if there is one, and `false` at the end.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_subscription_ready(
     subscription: *const LeaseholdSubscription,
@@ -32,6 +33,7 @@ pub unsafe extern "C" fn leasehold_subscription_ready(
 }
 
 /// Takes the event that has been found, or returns null if another caller has taken it.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn leasehold_subscription_try_next(
     subscription: *const LeaseholdSubscription,
