@@ -38,8 +38,8 @@ func (b *DoubleBarrier) With(ctx context.Context, fn func(context.Context, *Barr
 	if err != nil {
 		return err
 	}
-	return member.run(ctx, func(ctx context.Context) error {
-		if err := fn(ctx, member); err != nil {
+	return member.run(ctx, func(work context.Context) error {
+		if err := fn(work, member); err != nil {
 			return err
 		}
 		return member.Leave(ctx)
@@ -50,8 +50,11 @@ func (b *DoubleBarrier) With(ctx context.Context, fn func(context.Context, *Barr
 //
 // The member has left even if ctx ends first, and can call it again to go on waiting. It fails with
 // [ErrLockLost] if the lease was lost, so that the others may have gone on without this member.
+//
+// The lease's contexts end first. If ctx is derived from one of them, that one ends when Leave returns.
 func (m *BarrierMember) Leave(ctx context.Context) error {
-	defer m.stopWatchingIfEnded()
+	m.contexts.endExcept(ctx)
+	defer m.contexts.end()
 	ctx, wait := m.lock.boundWait(ctx)
 	err := send(ctx, m.Lease, msgLeaveBarrier{Wait: wait})
 	if err != nil && ctx.Err() != nil && m.Held() {

@@ -2,7 +2,6 @@ package leasehold
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -18,8 +17,8 @@ import (
 // A holder can be paused between checking the lease and writing, so send the fencing token with every write.
 // A lease that becomes unreachable stays held and renewed, and a warning is logged.
 type Lease struct {
-	native *native.Lease
-	loss   *lossSignal
+	native   *native.Lease
+	contexts *contextSet
 	// The leases of a multi-lock, and the multi-lock of such a lease.
 	parts  []*Lease
 	parent *Lease
@@ -35,8 +34,8 @@ func newLease(granted *native.Lease) *Lease {
 
 func newPart(granted *native.Lease) *Lease {
 	return &Lease{
-		native: granted,
-		loss:   &lossSignal{lease: granted},
+		native:   granted,
+		contexts: &contextSet{lease: granted},
 		// Each request is delivered once, so all loops share a subscription.
 		releaseRequests: sync.OnceValues(func() (*native.Subscription, error) {
 			return subscribe(granted.Handle(), msgReleaseRequests{})
@@ -94,10 +93,12 @@ func (l *Lease) Remaining() time.Duration { return l.native.Remaining() }
 // Err returns an [*Error] with the code [ErrLockLost] and the [LostReason] if the lease was lost, or else nil.
 func (l *Lease) Err() error { return lossOf(l.native) }
 
-// Context returns a context that is cancelled if the lease is lost, with [Lease.Err] as its cause. A release
-// does not cancel it. Call cancel when the work has ended.
+// Context returns a context that is cancelled when the lease ends. Call cancel when the work has ended.
+//
+// After a loss, its cause is [Lease.Err]. It is also cancelled before a release is sent and before [Lease.Detach]
+// returns a ticket, and its cause is then [context.Canceled].
 func (l *Lease) Context(parent context.Context) (ctx context.Context, cancel context.CancelFunc) {
-	return l.loss.context(parent)
+	return l.contexts.add(parent)
 }
 
 // Check fails with [ErrLockLost] unless the lease is valid for at least minRemaining without a renewal.
@@ -127,16 +128,39 @@ func (l *Lease) Downgrade(ctx context.Context) error { return send(ctx, l, msgDo
 func (l *Lease) Upgrade(ctx context.Context) error { return send(ctx, l, msgUpgrade{}) }
 
 // Detach ends this lease without releasing the lock, and returns a ticket with which any process can call
-// [Client.Resume] once. The lock stays held for one ttl.
+// [Client.Resume] once. The lock stays held for one ttl. The lease's contexts end before it returns, and
+// ctx may be one of them.
 //
 // It fails with [ErrUnsupported] if the lease is re-entered or not fair, or its [MinHold] has not passed, and
 // the lease is then still held. After an error of the store or the end of ctx, the lock is released or expires.
 func (l *Lease) Detach(ctx context.Context) (ticket string, err error) {
-	defer l.stopWatchingIfEnded()
-	ticket, err = ask(ctx, l, msgDetach{})
-	if errors.Is(err, ErrCancelled) {
-		// The request may not have started, and the caller cannot tell.
+	if ctx.Err() != nil {
+		// The caller cannot tell this from a cancellation in flight, so the effect is the same.
 		_, _ = l.Release()
+		return "", cancelled(ctx)
+	}
+	if remaining := l.Remaining(); remaining > 0 {
+		// The core neither renews a lease that is being detached, nor reports its expiry.
+		expiry := time.AfterFunc(remaining, l.endContexts)
+		defer expiry.Stop()
+	}
+	handle := l.native.Handle()
+	defer handle.Free()
+	operation, err := startRequest(handle, msgDetach{})
+	if err != nil {
+		return "", err
+	}
+	defer operation.Free()
+	if !await(ctx, operation) {
+		// Cancelling the operation releases the lock, so the contexts end first.
+		l.endContexts()
+		operation.Cancel()
+		_, _ = l.Release()
+		return "", cancelled(ctx)
+	}
+	ticket, err = takeResponse[string](ctx, operation)
+	if !l.Held() {
+		l.endContexts()
 	}
 	return ticket, err
 }
@@ -145,13 +169,13 @@ var releaseStatuses = [...]ReleaseStatus{
 	ReleaseStatusReleased, ReleaseStatusPending, ReleaseStatusLost, ReleaseStatusAlreadyReleased,
 }
 
-// Release releases the lock. It takes no context, so that it works in a defer after a cancellation. If the
-// store does not respond within a second, the release goes on in the background.
+// Release cancels the lease's contexts, and then releases the lock. It takes no context, so that it works in a defer
+// after a cancellation. If the store does not respond within a second, the release goes on in the background.
 //
 // It is safe to call repeatedly, and never affects another holder. The error is [ErrLockLost] if the lease had
 // been lost, so that another holder may have overlapped.
 func (l *Lease) Release() (ReleaseStatus, error) {
-	defer l.stopWatchingIfEnded()
+	l.endContexts()
 	operation := l.native.Release()
 	defer operation.Free()
 	await(context.Background(), operation)
@@ -205,13 +229,13 @@ func (l *Lease) details() leaseDetails {
 	return details
 }
 
-// stopWatchingIfEnded frees the listeners for the losses of this lease and its relatives that have ended.
-func (l *Lease) stopWatchingIfEnded() {
-	l.loss.stopIfEnded()
+// endContexts cancels the contexts of this lease, of its parts, and of the multi-lock that it is a part of.
+func (l *Lease) endContexts() {
+	l.contexts.end()
 	for _, part := range l.parts {
-		part.loss.stopIfEnded()
+		part.contexts.end()
 	}
 	if l.parent != nil {
-		l.parent.loss.stopIfEnded()
+		l.parent.contexts.end()
 	}
 }

@@ -34,7 +34,7 @@ func (l *Lock) Name() string { return l.name }
 
 // With acquires the lock, calls fn, and releases the lock, also if fn panics.
 //
-// The context of fn is cancelled if the lease is lost, and when fn returns. The error is that of
+// The context of fn is cancelled if the lease ends, and when fn returns. The error is that of
 // [Lock.Acquire] or of fn. If the lease was lost, it matches [ErrLockLost], even if fn has succeeded.
 func (l *Lock) With(ctx context.Context, fn func(context.Context, *Lease) error) error {
 	lease, err := l.Acquire(ctx)

@@ -65,15 +65,20 @@ func call[Response any](ctx context.Context, h *native.Handle, m request[Respons
 	if ctx.Err() != nil {
 		return response, cancelled(ctx)
 	}
-	payload, err := encode(m)
+	operation, err := startRequest(h, m)
 	if err != nil {
 		return response, err
 	}
-	operation, err := h.Start(m.name(), payload)
-	if err != nil {
-		return response, fromNative(err)
-	}
 	return awaitResponse[Response](ctx, operation)
+}
+
+func startRequest(h *native.Handle, m message) (native.Operation, error) {
+	payload, err := encode(m)
+	if err != nil {
+		return native.Operation{}, err
+	}
+	operation, err := h.Start(m.name(), payload)
+	return operation, fromNative(err)
 }
 
 // command sends a request that has no result.
@@ -101,6 +106,10 @@ func awaitResponse[Response any](ctx context.Context, operation native.Operation
 	if !await(ctx, operation) {
 		return response, cancelled(ctx)
 	}
+	return takeResponse[Response](ctx, operation)
+}
+
+func takeResponse[Response any](ctx context.Context, operation native.Operation) (response Response, err error) {
 	payload, err := operation.Response()
 	if err != nil {
 		return response, failed(ctx, err)

@@ -108,7 +108,7 @@ func (m *MultiLease) Remaining() time.Duration { return m.all.Remaining() }
 // Err returns the loss of a lease, or nil if none was lost.
 func (m *MultiLease) Err() error { return m.all.Err() }
 
-// Context returns a context that the loss of any lease cancels. See [Lease.Context].
+// Context returns a context that the loss or release of any lease cancels. See [Lease.Context].
 func (m *MultiLease) Context(parent context.Context) (context.Context, context.CancelFunc) {
 	return m.all.Context(parent)
 }

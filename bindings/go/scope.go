@@ -32,15 +32,14 @@ func detached(ctx context.Context) context.Context {
 	return context.WithValue(context.WithoutCancel(ctx), enclosingKey{}, nil)
 }
 
-// run calls fn with a context that the loss of the lease cancels, and then releases the lease.
+// run calls fn with a context that ends with the lease, and then releases the lease.
 func (l *Lease) run(ctx context.Context, fn func(context.Context) error) (err error) {
 	l.native.SetScoped()
 	// A context that has outlived its function still has that function's leases.
 	leases := slices.DeleteFunc(slices.Clone(enclosing(ctx)), func(l *native.Lease) bool { return !l.AnyHeld() })
 	ctx, cancel := l.Context(context.WithValue(ctx, enclosingKey{}, append(leases, l.native)))
+	defer cancel()
 	defer func() {
-		// Goroutines that fn has left behind are told to stop before the next holder starts.
-		cancel()
 		_, loss := l.Release()
 		err = joinLoss(loss, err)
 	}()
@@ -85,6 +84,8 @@ func (l *Lease) runAndReport(ctx context.Context, fn func(context.Context) (enco
 
 func (l *Lease) reportAfter(outcome *request[struct{}], work func() error) (err error) {
 	defer func() {
+		// The report can release the lock.
+		l.endContexts()
 		if failure := send(context.Background(), l, *outcome); err == nil {
 			err = failure
 		}

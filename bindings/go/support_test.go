@@ -115,6 +115,10 @@ func closeSoon(client *leasehold.Client) {
 	_ = client.Shutdown(ctx)
 }
 
+func newSaga(client *leasehold.Client, steps ...leasehold.SagaStep[int]) *leasehold.Saga[int] {
+	return must(leasehold.NewSaga(client, "saga", leasehold.SagaConfig[int]{Steps: steps}))
+}
+
 func memoryURL() string { return "memory://" + rand.Text() }
 
 // redisURL returns the URL of an empty namespace. The tests of a package name a server of their own.
