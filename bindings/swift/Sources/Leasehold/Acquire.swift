@@ -87,26 +87,23 @@ private final class Scope<Value: Sendable>: @unchecked Sendable {
     func run(isolation: isolated (any Actor)?, holding lease: LeaseState) async -> Result<Value, any Error> {
         // A finished child task may still refer to this object, and the closure must not escape.
         defer { body = nil }
-        guard lease.lostReason == nil else { return result }
         let enclosing = Enclosing.entering(lease.native)
-        await withTaskGroup(of: Bool.self) { group in
+        await withTaskGroup(of: Void.self) { group in
             group.addTask {
-                await Enclosing.$leases.withValue(enclosing) { await self.callBody(isolation: isolation) }
-                return true
+                await Enclosing.$leases.withValue(enclosing) { await self.callBody(isolation: isolation, holding: lease) }
             }
-            group.addTask {
-                for await case .lost in lease.events() { return true }
-                // The body released or detached the lease itself, and may continue.
-                return false
-            }
-            while await group.next() == false {}
-            group.cancelAll()
         }
         return result
     }
 
-    private func callBody(isolation: isolated (any Actor)?) async {
-        guard let body else { return }
+    private func callBody(isolation: isolated (any Actor)?, holding lease: LeaseState) async {
+        // The task is cancelled directly, because a sibling task would wait for a thread of the cooperative pool.
+        // The reference is valid only while the task runs, which the mutex ensures.
+        let task = withUnsafeCurrentTask { Mutex($0) }
+        defer { task.withLock { $0 = nil } }
+        lease.setLossHandler { task.withLock { $0?.cancel() } }
+        // The lease may have been lost while this task waited for a thread or for its actor.
+        guard let body, lease.lostReason == nil else { return }
         do {
             result = .success(try await body())
         } catch {

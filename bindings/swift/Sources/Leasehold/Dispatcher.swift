@@ -32,14 +32,11 @@ final class Dispatcher: Sendable {
 
     private init() throws {
         queue = try mapFailure { try CompletionQueue() }
-        let thread = Thread { [self] in
+        startThread(named: "leasehold-swift") { [self] in
             while true {
                 for id in queue.waitForIds() { removeListener(id)?(nil) }
             }
         }
-        thread.name = "leasehold-swift"
-        thread.qualityOfService = .userInitiated
-        thread.start()
     }
 
     /// Suspends until the operation has finished. A cancellation ends the wait, but not the operation.
@@ -68,9 +65,11 @@ final class Dispatcher: Sendable {
     }
 
     /// Calls `listener` when the lease is lost. Returns an id for `removeListener`.
+    ///
+    /// It gets a thread of its own, because cancelling a task runs the user's cancellation handlers, which may block.
     func onLoss(of lease: LeaseHandle, _ listener: @escaping @Sendable () -> Void) -> Int64 {
         let id = nextID()
-        addListener(id) { _ in listener() }
+        addListener(id) { _ in startThread(named: "leasehold-loss", listener) }
         lease.notifyLost(queue: queue, id: id)
         return id
     }
@@ -91,4 +90,12 @@ final class Dispatcher: Sendable {
             return $0.lastID
         }
     }
+}
+
+/// Runs `body` outside the cooperative pool. A global dispatch queue would share that pool's threads on Linux.
+func startThread(named name: String, _ body: @escaping @Sendable () -> Void) {
+    let thread = Thread(block: body)
+    thread.name = name
+    thread.qualityOfService = .userInitiated
+    thread.start()
 }

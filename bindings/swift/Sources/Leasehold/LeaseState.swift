@@ -5,6 +5,7 @@ final class LeaseState: Sendable {
     private struct Progress {
         var end: LeaseEvent?
         var lossListener: Int64?
+        var lossHandler: (@Sendable () -> Void)?
         var streams: [Int: AsyncStream<LeaseEvent>.Continuation] = [:]
         var lastStreamID = 0
         var parts: [LeaseState] = []
@@ -53,11 +54,17 @@ final class LeaseState: Sendable {
             progress.streams[id] = continuation
             // The strong reference keeps the lease reachable for as long as the stream is.
             continuation.onTermination = { _ in self.progress.withLock { $0.streams[id] = nil } }
-            if progress.lossListener == nil {
-                progress.lossListener = dispatcher.onLoss(of: native) { [weak self] in self?.reportLoss() }
-            }
+            listenForLoss(&progress)
         }
         return stream
+    }
+
+    /// Sets the function that a later loss calls, without waiting for the cooperative pool.
+    func setLossHandler(_ handler: @escaping @Sendable () -> Void) {
+        progress.withLock { progress in
+            progress.lossHandler = handler
+            listenForLoss(&progress)
+        }
     }
 
     /// Returns the subscription that all consumers share, because each request is delivered only once.
@@ -115,8 +122,19 @@ final class LeaseState: Sendable {
 
     private var hasEnded: Bool { progress.withLock { $0.end != nil } }
 
+    private func listenForLoss(_ progress: inout Progress) {
+        guard progress.lossListener == nil else { return }
+        progress.lossListener = dispatcher.onLoss(of: native) { [weak self] in self?.reportLoss() }
+    }
+
     private func reportLoss() {
-        if let lostReason { end(with: .lost(lostReason)) }
+        guard let lostReason else { return }
+        end(with: .lost(lostReason))
+        let handler = progress.withLock { progress in
+            defer { progress.lossHandler = nil }
+            return progress.lossHandler
+        }
+        handler?()
     }
 }
 

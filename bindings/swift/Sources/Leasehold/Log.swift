@@ -17,7 +17,8 @@ public enum LeaseholdLog {
 
     private static let state = Mutex(State())
 
-    /// Replaces the handler, or removes it if `handler` is nil. It is called on any thread, and should not block.
+    /// Replaces the handler, or removes it if `handler` is nil. It is called on any thread. If it blocks, later
+    /// events wait for it.
     public static func setHandler(_ handler: (@Sendable (LogEvent) -> Void)?) {
         // The old handler is deinitialized outside the mutex, because it may own a lease that logs.
         let old = state.withLock { state in
@@ -34,15 +35,17 @@ public enum LeaseholdLog {
     /// Starts forwarding the core's events, unless that has been done. After a failure, the next call tries again.
     static func forwardCoreEvents() {
         state.withLock { state in
-            guard !state.isForwarding, (try? Dispatcher.shared()) != nil,
-                let subscription = try? Handle.root.subscribe(Messages.logs())
-            else { return }
+            guard !state.isForwarding, let subscription = try? Handle.root.subscribe(Messages.logs()) else { return }
             state.isForwarding = true
-            Task.detached {
-                for try await event in EventStream<LogEvent>(lock: nil, subscribe: { subscription }) {
-                    write(event)
-                }
-            }
+            // In a task, warnings would wait for a busy pool, and a handler that blocks would take one of its threads.
+            startThread(named: "leasehold-log") { try? forward(subscription) }
+        }
+    }
+
+    private static func forward(_ subscription: Subscription) throws {
+        while try subscription.ready().blockingValue() {
+            guard let event = subscription.tryNext() else { continue }
+            write(try LogEvent(parsing: event.json, bytes: event.bytes))
         }
     }
 

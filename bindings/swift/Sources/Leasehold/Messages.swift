@@ -79,6 +79,12 @@ extension LeaseholdNative.Operation {
         return try take(lock: lock)
     }
 
+    /// Blocks the thread until the operation has finished, and returns its result.
+    func blockingValue<Value: Response>() throws -> Value {
+        while !waitTimeout(millis: 60_000) {}
+        return try take(lock: nil)
+    }
+
     /// Suspends until the release has finished, even if the task is cancelled, and returns its status.
     func releaseStatus() async throws -> ReleaseStatus {
         try await Dispatcher.shared().wait(for: self, cancellable: false)

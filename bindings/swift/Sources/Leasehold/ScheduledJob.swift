@@ -96,7 +96,6 @@ extension Client {
     ///
     /// Use it inside a scheduler that fires on every host. Periods are counted from the Unix epoch, and a run
     /// that fails still uses up its period. Errors and a loss are handled as in ``Lock/withLock(isolation:_:)``.
-    @discardableResult
     public func runOnce(
         _ name: String, period: Duration, isolation: isolated (any Actor)? = #isolation,
         _ body: (Tick) async throws -> Void

@@ -58,7 +58,8 @@ final class ReadmeTests: XCTestCase {
             print("building the report for \(tick.scheduledAt)")
         }
         // Inside a scheduler that fires on every host:
-        try await client.runOnce("cleanup", period: .seconds(3600)) { _ in print("cleaning up") }
+        let ran = try await client.runOnce("cleanup", period: .seconds(3600)) { _ in print("cleaning up") }
+        if !ran { print("another host has cleaned up") }
 
         let limiter = try client.rateLimiter("api:ada", limit: 100, window: .seconds(60))
         let decision = try await limiter.tryAcquire()
