@@ -17,9 +17,10 @@ pub fn ticket(input: &str) -> bool {
 
     let Ok(lease) = decode_ticket(&format!("{input}.{}", checksum(input))) else { return false };
     validate_ttl(lease.ttl).expect("the ttl is valid");
-    let ticket = encode(&lease);
+    let ticket = encode(&lease, lease.attempt_id);
     assert!(ticket.bytes().all(|byte| byte.is_ascii_graphic()), "{ticket:?}");
-    assert_eq!(decode_ticket(&ticket).ok(), Some(lease));
+    let decoded = decode_ticket(&ticket).expect("the ticket is valid");
+    assert_eq!((decoded.name, decoded.mode, decoded.ttl), (lease.name, lease.mode, lease.ttl));
     true
 }
 

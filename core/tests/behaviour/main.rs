@@ -20,6 +20,7 @@ mod names;
 mod recipes;
 mod recovery;
 mod scenarios;
+mod tickets;
 mod universal;
 mod unsupported;
 
@@ -63,7 +64,7 @@ fn cases() -> Vec<(Scope, MatrixCase)> {
         (Scope::Sampled, &[languages::BASIC_LANGUAGES]),
         (Scope::Sampled, recipes::CASES),
         (Scope::Sampled, manager::CASES),
-        (Scope::Essential, &[universal::CASES, unsupported::CASES]),
+        (Scope::Essential, &[universal::CASES, unsupported::CASES, tickets::CASES]),
     ];
     let mut cases = Vec::new();
     for (scope, lists) in suites {

@@ -34,8 +34,8 @@ impl Attempt {
         let Some(grant) = self.until_shutdown(Box::pin(transfer)).await? else {
             guard.disarm();
             let message = format!(
-                "cannot resume lock {name}: the ticket was already used, its lease has ended, or it \
-                 is from another store"
+                "cannot resume lock {name}: the ticket was already used or was changed, its lease has \
+                 ended, or it is from another store"
             );
             return Err(Error::new(ErrorKind::Lost, message));
         };

@@ -1,6 +1,7 @@
 //! Hands a lease to another process.
 //!
-//! Detaching moves the lease to a new attempt id, which only the ticket contains. Resuming moves it
+//! Detaching moves the lease to a new attempt id, which is a hash of the whole ticket. A ticket with
+//! another name, mode or ttl therefore names an attempt that no store knows. Resuming moves the lease
 //! again, so the store accepts a ticket at most once.
 
 use std::time::Duration;
@@ -41,7 +42,9 @@ impl Lease {
         self.ensure_detachable()?;
         let state = self.state();
         let context = &self.inner.context;
-        let to = LeaseRef { attempt_id: context.runtime.env.attempt_id(), ..state.request() };
+        let lease = state.request();
+        let ticket = encode(&lease, context.runtime.env.attempt_id());
+        let to = LeaseRef { attempt_id: attempt_of(&ticket), ..lease };
         let attempts = &context.attempts;
         let new_attempt = attempts.track([to.clone()], &attempts.shutdown.token())?;
         let mut old_attempt = self.begin_release().map_err(|status| match status {
@@ -55,7 +58,7 @@ impl Lease {
             return Err(Error::lost(self.name(), LostReason::Revoked));
         }
         old_attempt.disarm();
-        new_attempt.disarm().then(|| encode(&request.to)).ok_or_else(Error::closed)
+        new_attempt.disarm().then_some(ticket).ok_or_else(Error::closed)
     }
 
     fn ensure_detachable(&self) -> Result<()> {
@@ -80,11 +83,11 @@ impl Lease {
 }
 
 /// Returns a ticket. It is ASCII without spaces, so it fits in a URL, a header or an argument.
-pub(crate) fn encode(lease: &LeaseRef) -> String {
-    let id = lease.attempt_id.to_hex();
+pub(crate) fn encode(lease: &LeaseRef, secret: AttemptId) -> String {
+    let secret = secret.to_hex();
     let ttl = lease.ttl.as_nanos();
     let [mode, name] = [&lease.mode.encode(), lease.name.as_str()].map(escape);
-    let body = format!("{TICKET_PREFIX}.{id}.{ttl}.{mode}.{name}");
+    let body = format!("{TICKET_PREFIX}.{secret}.{ttl}.{mode}.{name}");
     format!("{body}.{}", checksum(&body))
 }
 
@@ -92,7 +95,7 @@ pub(crate) fn encode(lease: &LeaseRef) -> String {
 pub(crate) fn decode_ticket(ticket: &str) -> Result<LeaseRef> {
     let parse = || {
         let (body, _) = ticket.rsplit_once('.').filter(|(body, sum)| *sum == checksum(body))?;
-        let [TICKET_PREFIX, id, ttl, mode, name] = *body.split('.').collect::<Vec<_>>() else {
+        let [TICKET_PREFIX, _secret, ttl, mode, name] = *body.split('.').collect::<Vec<_>>() else {
             return None;
         };
         let ttl = Some(Duration::from_nanos(ttl.parse().ok()?));
@@ -100,7 +103,7 @@ pub(crate) fn decode_ticket(ticket: &str) -> Result<LeaseRef> {
         Some(LeaseRef {
             name: Name::from_caller(unescape(name)?).ok()?,
             mode: LockMode::decode(&unescape(mode)?)?,
-            attempt_id: AttemptId::from_hex(id)?,
+            attempt_id: attempt_of(ticket),
             ttl,
             lock_delay: lock_delay(ttl),
         })
@@ -109,7 +112,14 @@ pub(crate) fn decode_ticket(ticket: &str) -> Result<LeaseRef> {
     parse().ok_or_else(|| Error::invalid_input(message))
 }
 
-/// Detects accidental changes. Access to the lock depends on the random attempt id alone.
+/// Returns the attempt that holds a ticket's lease. Forging a ticket for it needs a second preimage, which
+/// the known collision attacks on SHA-1 do not give.
+fn attempt_of(ticket: &str) -> AttemptId {
+    let [id @ .., _, _, _, _] = sha1_smol::Sha1::from(ticket).digest().bytes();
+    AttemptId::from_bytes(id)
+}
+
+/// Tells a ticket that was damaged by accident from one whose lease has ended.
 pub(crate) fn checksum(body: &str) -> String {
     sha1_smol::Sha1::from(body).digest().to_string()[..CHECKSUM_DIGITS].to_owned()
 }
