@@ -105,7 +105,7 @@ async fn orders(client: &Client) -> Result<()> {
         ("charge", true) => Err(SagaFailure::permanent("the refund was refused")),
         _ => Ok(None),
     });
-    failing.await?;
+    let _ = failing.await?;
     saga.start("order-2", None).await?.release().await;
     std::future::pending().await
 }

@@ -20,8 +20,9 @@ pub(crate) fn add_sagas(fixture: &Fixture) {
     let client = fixture.client();
     let saga = client.saga("order", [SagaStep::new("charge")]);
     let start = |id| block_on(saga.start(id, Some(b"secret"))).unwrap();
-    block_on(start("done").drive(async |_| Ok(None))).unwrap();
-    block_on(start("failed").drive(async |_| Err(SagaFailure::permanent("no\nway")))).unwrap();
+    let _ = block_on(start("done").drive(async |_| Ok(None))).unwrap();
+    let _ =
+        block_on(start("failed").drive(async |_| Err(SagaFailure::permanent("no\nway")))).unwrap();
     block_on(start("left").release());
     // A slow release continues in the background.
     assert!(block_on(client.close(Duration::from_secs(60))));

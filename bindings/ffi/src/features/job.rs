@@ -98,7 +98,7 @@ struct JobTryTick {}
 
 impl Acquisition for JobTryTick {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
-        Ok(handle.get::<Job>()?.try_tick().await?.map(LeaseHandle::new))
+        Ok(handle.get::<Job>()?.try_tick().await?.ok().map(LeaseHandle::new))
     }
 }
 

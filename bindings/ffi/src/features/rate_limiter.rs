@@ -101,7 +101,10 @@ impl Request for RateLimiterAcquire {
     async fn run(self, handle: Handle) -> Result<RateDecision> {
         let weight = permits("weight", self.weight)?;
         let wait = optional("wait", self.wait.as_ref())?;
-        Ok(handle.get::<RateLimiter>()?.acquire(weight, wait).await?.into())
+        let mut decision = leasehold::recipes::RateDecision::default();
+        decision.remaining = handle.get::<RateLimiter>()?.acquire(weight, wait).await?;
+        decision.allowed = true;
+        Ok(decision.into())
     }
 }
 

@@ -53,6 +53,7 @@ impl FromStr for RateAlgorithm {
 /// A rate limiter's response to a request for permits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
+#[must_use = "the permits may have been denied: check `allowed`"]
 pub struct RateDecision {
     /// Whether the permits were available. A denied request takes none.
     pub allowed: bool,

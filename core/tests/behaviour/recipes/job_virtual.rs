@@ -347,7 +347,7 @@ fn a_retired_job_is_hidden_and_repeats_no_tick(time: &VirtualRuntime, client: &C
     assert_eq!(run_next(time, &job), 60);
     assert_eq!([retire(), retire()], [true, false]);
     assert_eq!(schedules(), []);
-    assert!(time.run(job.try_tick()).unwrap().is_none());
+    assert!(time.run(job.try_tick()).unwrap().is_err());
 
     assert_eq!(run_next(time, &job), 120);
     assert_eq!(schedules(), [Some("@hourly UTC".to_owned())], "its process is still running");

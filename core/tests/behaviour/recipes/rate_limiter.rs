@@ -56,7 +56,7 @@ async fn acquire_waits_for_permits(fixture: &Fixture<'_>) {
             tokio::spawn(async move { limiter.acquire(2, wait).await })
         });
         for call in calls {
-            assert!(call.await.expect("join").expect("acquire").allowed);
+            call.await.expect("join").expect("acquire");
         }
         assert!(started.elapsed() > window * 29 / 10, "{algorithm}: {:?}", started.elapsed());
     }
@@ -72,7 +72,7 @@ async fn acquire_ends_by_timeout_cancellation_or_close(fixture: &Fixture<'_>) {
     timeout(pause, limiter.acquire(2, None)).await.expect_err("it waits");
     let mut waiter = Box::pin(limiter.acquire(2, None));
     timeout(pause, &mut waiter).await.expect_err("it waits");
-    assert_eq!(limiter.acquire(1, None).await.expect("the waiters took nothing").remaining, 0);
+    assert_eq!(limiter.acquire(1, None).await.expect("the waiters took nothing"), 0);
     let (_, result) = tokio::join!(fixture.clients[0].close(Duration::from_secs(5)), waiter);
     assert_eq!(result.expect_err("the client is closed").kind(), ErrorKind::ShutDown);
 }

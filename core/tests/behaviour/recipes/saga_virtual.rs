@@ -359,7 +359,7 @@ async fn listing_marks_failed_and_abandoned_sagas(
     start(&saga("abandoned")).await.release().await;
     finish(start(&saga("completed")).await).await;
     let failing = start(&saga("failed")).await.drive(async |_| Err(SagaFailure::permanent("no")));
-    failing.await.expect("drive");
+    let _ = failing.await.expect("drive");
     let _run = saga("running").start("1/x", None).await.expect("start");
 
     let sagas = other.list_sagas("").await.expect("list");

@@ -164,7 +164,7 @@ fn a_request_is_one_call_within_the_acl(server: &RedisServer) {
     let url = format!("redis://locks:secret@{}?prefix=app:", server.address());
     let client = leasehold::connect(&url).expect("create a client");
     let limiter = client.rate_limiter("api", 1, Duration::from_millis(1));
-    take(&limiter, 1);
+    let _ = take(&limiter, 1);
     server.reset_stats();
     for _ in 0..5 {
         std::thread::sleep(Duration::from_millis(2));
@@ -184,7 +184,7 @@ fn a_lost_reply_is_counted_once(server: &RedisServer) {
     let proxy = Proxy::start(server.address());
     let client = leasehold::connect(&proxy.url(&server.url())).expect("create a client");
     let limiter = client.rate_limiter("api", 3, DAY);
-    take(&limiter, 1);
+    let _ = take(&limiter, 1);
     for remaining in [1, 0] {
         let trigger = proxy.add_trigger(Direction::ToServer, "}:rate:api", Action::DropReply, 1);
         let decision = take(&limiter, 1);

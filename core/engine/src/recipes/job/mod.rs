@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::client::KvClient;
 use crate::sys::ForkSafeOnce;
-use crate::{Client, Error, ErrorKind, Lock, LockOptions, Name, Result};
+use crate::{Busy, Client, Error, ErrorKind, Lock, LockOptions, Name, Result};
 use claim::Claimer;
 use state::JobRecord;
 
@@ -132,8 +132,8 @@ impl Client {
         body: impl AsyncFnOnce(&Tick) -> Result<T, E>,
     ) -> Result<Option<Result<T, E>>> {
         match self.scheduled(name, Schedule::every(period)?).try_tick().await? {
-            Some(tick) => tick.run(body).await.map(Some),
-            None => Ok(None),
+            Ok(tick) => tick.run(body).await.map(Some),
+            Err(Busy) => Ok(None),
         }
     }
 }
@@ -245,17 +245,27 @@ impl Job {
         }
     }
 
-    /// Claims the most recent tick, whatever the policy for missed ticks. Returns `None` if it has
-    /// been claimed, or if a run is in progress.
+    /// Claims the most recent tick, whatever the policy for missed ticks. The inner result is
+    /// [`Busy`] if it has been claimed, or if a run is in progress.
     ///
     /// The caller's timer may fire slightly early, so a tick counts as due a hundredth of its period
     /// before its time, or 1 s if that is less.
     ///
+    /// Ignoring the refusal is a warning:
+    ///
+    /// ```compile_fail
+    /// #![deny(unused_must_use)]
+    /// async fn run(job: leasehold::recipes::Job) -> leasehold::Result<()> {
+    ///     job.try_tick().await?;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
     /// # Errors
     /// The errors of [`next_tick`](Self::next_tick), any store error, and
     /// [`Lost`](ErrorKind::Lost) if the lease was lost during the claim.
-    pub async fn try_tick(&self) -> Result<Option<Tick>> {
-        Claimer::new(self)?.try_tick().await
+    pub async fn try_tick(&self) -> Result<Result<Tick, Busy>> {
+        Ok(Claimer::new(self)?.try_tick().await?.ok_or(Busy))
     }
 
     fn control(&self) -> Arc<Control> {

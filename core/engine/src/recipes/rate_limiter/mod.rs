@@ -96,6 +96,16 @@ impl RateLimiter {
     ///
     /// A call that is cancelled, or that fails with a store error, may have taken its permits.
     ///
+    /// A denial is not an error, so ignoring the decision is a warning:
+    ///
+    /// ```compile_fail
+    /// #![deny(unused_must_use)]
+    /// async fn handle(limiter: leasehold::recipes::RateLimiter) -> leasehold::Result<()> {
+    ///     limiter.try_acquire(1).await?;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
     /// # Errors
     /// * [`InvalidInput`](ErrorKind::InvalidInput) if `weight` is zero or could never be admitted,
     ///   the name or an option is invalid, or the name is in use with another algorithm or window.
@@ -130,6 +140,7 @@ impl RateLimiter {
     }
 
     /// Waits until it has taken `weight` permits, for at most `wait`. `None` waits forever.
+    /// Returns how many permits are left.
     ///
     /// The waiters of one handle are served in order. There is no order between handles, and a new
     /// call takes available permits even if others are waiting for more.
@@ -138,7 +149,7 @@ impl RateLimiter {
     /// [`Timeout`](ErrorKind::Timeout) as soon as the permits cannot be available within the wait,
     /// and the errors of [`try_acquire`](Self::try_acquire). An outage is retried until the wait
     /// expires, unless the limiter [fails open](Self::fail_open) or the wait is zero.
-    pub async fn acquire(&self, weight: u64, wait: Option<Duration>) -> Result<RateDecision> {
+    pub async fn acquire(&self, weight: u64, wait: Option<Duration>) -> Result<u64> {
         let kv_client = self.client.kv_client()?;
         let request = self.request(&kv_client.runtime.env, RateOperation::Take, weight)?;
         let deadline = deadline_after(&kv_client.runtime.env, wait)?;
@@ -152,7 +163,7 @@ impl RateLimiter {
         kv_client: &KvClient,
         request: &RateRequest,
         deadline: BootTime,
-    ) -> Result<RateDecision> {
+    ) -> Result<u64> {
         let env = &kv_client.runtime.env;
         let RateRequest { name, weight, .. } = request;
         let timeout = |reason: &str| {
@@ -169,7 +180,7 @@ impl RateLimiter {
                 decide(&kv_client.until(deadline), request).await?
             };
             if decision.allowed {
-                return Ok(decision);
+                return Ok(decision.remaining);
             }
             let retry_at = env.now() + decision.retry_after;
             if retry_at > deadline {

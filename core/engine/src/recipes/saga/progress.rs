@@ -58,6 +58,7 @@ impl SagaState {
 /// A snapshot of one saga.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[must_use = "the saga may have been compensated, or may have failed: check `state`"]
 pub struct SagaStatus {
     /// The id with which it was started.
     pub id: String,

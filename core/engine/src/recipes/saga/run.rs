@@ -49,7 +49,6 @@ impl SagaRun {
     }
 
     /// Returns the saga's status as this run last saw it, without contacting the store.
-    #[must_use]
     pub fn status(&self) -> SagaStatus {
         self.journal.progress().status(&self.journal.id)
     }
@@ -57,6 +56,16 @@ impl SagaRun {
     /// Calls `handler` for each task until the saga is completed, compensated or failed, and returns
     /// its status. At a timeout or the loss of a lease, `handler` is cancelled at its current await
     /// point.
+    ///
+    /// The saga may have been compensated, so ignoring the status is a warning:
+    ///
+    /// ```compile_fail
+    /// #![deny(unused_must_use)]
+    /// async fn order(run: leasehold::recipes::SagaRun) -> leasehold::Result<()> {
+    ///     run.drive(async |_| Ok(None)).await?;
+    ///     Ok(())
+    /// }
+    /// ```
     ///
     /// # Errors
     /// The errors of [`next`](Self::next). An error of `handler` is recorded instead of returned.

@@ -229,6 +229,6 @@ fn job_survives_lost_reply(fixture: &Fixture<'_>) {
     // Loads the script, so that the dropped response is that of a successful write.
     block_on(fixture.client.count_down_latch("latch", 1).count_down(1)).unwrap();
     let trigger = fixture.proxy.add_trigger(Direction::ToServer, "after_us", Action::DropReply, 1);
-    assert!(block_on(job.try_tick()).unwrap().is_some());
+    assert!(block_on(job.try_tick()).unwrap().is_ok());
     assert_eq!(fixture.proxy.stats().fired(trigger), 1);
 }
