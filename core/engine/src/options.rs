@@ -35,6 +35,8 @@ pub(crate) const DEFAULT_DEADLOCK_SEARCH_DEPTH: u32 = 64;
 /// How long to wait for the response to a request. An acquire request times out only if the store
 /// responds to none of the client's requests for this long.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The largest response that a client accepts. A larger one is from a damaged or hostile server.
+pub const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// How long the store rejects delayed requests of an attempt that has ended.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(10);
 

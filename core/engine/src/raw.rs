@@ -67,8 +67,8 @@ pub mod postgres_catalog {
 /// The defaults and limits on which clients and stores agree.
 pub mod limits {
     pub use crate::options::{
-        DEFAULT_TTL, HANDOFF_TTL, HEARTBEAT_INTERVAL, MAX_QUEUED, MAX_TTL, MAX_WAIT, MIN_TTL,
-        REQUEST_TIMEOUT, TOMBSTONE_TTL, WAITER_TTL, lock_delay,
+        DEFAULT_TTL, HANDOFF_TTL, HEARTBEAT_INTERVAL, MAX_QUEUED, MAX_RESPONSE_BYTES, MAX_TTL,
+        MAX_WAIT, MIN_TTL, REQUEST_TIMEOUT, TOMBSTONE_TTL, WAITER_TTL, lock_delay,
     };
 }
 

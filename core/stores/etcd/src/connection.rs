@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use etcd_client::{Channel, Client, ConnectOptions, Txn, TxnResponse};
 use futures_util::future::Shared;
+use leasehold_engine::raw::limits::MAX_RESPONSE_BYTES;
 use leasehold_engine::raw::runtime::{read_file, timeout_at};
 use leasehold_engine::raw::session::{Task, spawn_shared};
 use leasehold_engine::raw::sys::lock;
@@ -229,7 +230,7 @@ fn abandon(connection: Option<Task<Arc<Connection>>>) {
 
 /// Sends a transaction. The response may exceed tonic's default limit of 4 MB.
 pub(super) async fn send_txn(client: Client, txn: Txn) -> Result<TxnResponse, etcd_client::Error> {
-    client.kv_client().max_decoding_message_size(usize::MAX).txn(txn).await
+    client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES).txn(txn).await
 }
 
 async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connection>> {

@@ -1,11 +1,18 @@
 //! TCP and TLS connections to a store's servers.
 
 #[cfg(feature = "native")]
+mod limited_stream;
+mod response_size;
+#[cfg(feature = "native")]
 pub mod sys;
 #[cfg(feature = "native")]
 pub mod tcp;
 #[cfg(feature = "native")]
 pub mod tls;
+
+#[cfg(feature = "native")]
+pub use limited_stream::LimitedStream;
+pub use response_size::ResponseSize;
 
 /// The TLS settings of a store URL. Files are read for each new connection, so they can be rotated.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]

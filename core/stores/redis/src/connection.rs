@@ -107,6 +107,7 @@ impl Connection {
         pending.sent = BootTime::NEVER;
         replies.map_err(|error| {
             self.closed.cancel();
+            let error = self.activity().explain(error);
             let message =
                 format!("the connection to {} was lost", self.endpoint.config.redacted_url);
             Error::new(ErrorKind::StoreUnavailable, message).with_source(describe(&error))

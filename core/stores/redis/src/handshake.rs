@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{Credentials, Error, ErrorKind, Result};
 use redis::aio::MultiplexedConnection;
 use redis::{
@@ -14,6 +15,7 @@ use super::connection::{Connection, describe};
 use super::endpoint::Endpoint;
 use super::error::{Failure, server_error};
 use super::liveness::{Activity, Monitored};
+use super::reply_limit::ReplyLimit;
 use super::sharding::ShardingProbe;
 use super::{ConnectionRole, Protocol, RedisConfig, ServerMode, Subscriber};
 
@@ -93,13 +95,19 @@ impl Handshake<'_> {
         let closed = connector.replaced().child_token();
         let stream = connector.connect(self.role).await.map_err(Rejection::Other)?;
         let activity = Arc::<Mutex<Activity>>::default();
-        let stream = Monitored { stream, env: env.clone(), activity: Arc::clone(&activity) };
+        let stream = Monitored {
+            stream,
+            env: env.clone(),
+            activity: Arc::clone(&activity),
+            limit: ReplyLimit::default(),
+        };
         let subscription = self.subscription.filter(|_| protocol == Protocol::Resp3);
         let info = self.info(protocol);
         let options = options(subscription);
         let sent = env.now();
         let opened = MultiplexedConnection::new_with_config(&info, stream, options).await;
-        let (mut redis, driver) = opened.map_err(|error| self.rejection(&error))?;
+        let (mut redis, driver) =
+            opened.map_err(|error| self.rejection(&lock(&activity).explain(error)))?;
         // Only a queue store's request connection has a subscription, and none behind most proxies.
         let may_merge = self.endpoint.config.mode == ServerMode::Standalone;
         let probe =
@@ -116,7 +124,8 @@ impl Handshake<'_> {
 
         let pipeline = self.commands(protocol, subscription);
         let replies = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await;
-        let replies = replies.map_err(|error| self.rejection(&error))?;
+        let replies =
+            replies.map_err(|error| self.rejection(&connection.activity().explain(error)))?;
         env.record_server_reply();
         let round_trips = if protocol == Protocol::Resp3 { 2 } else { 1 };
         connection.set_round_trip_time(env.now().since(sent) / round_trips);

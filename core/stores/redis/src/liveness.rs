@@ -8,11 +8,14 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
+use leasehold_engine::raw::limits::MAX_RESPONSE_BYTES;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env};
+use redis::RedisError;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::ByteStream;
+use super::reply_limit::ReplyLimit;
 
 /// The recent traffic of one connection.
 #[derive(Clone, Copy, Default)]
@@ -20,13 +23,26 @@ pub(super) struct Activity {
     pub(super) last_read: BootTime,
     /// The time of the first write since the last read.
     pub(super) unanswered_since: Option<BootTime>,
+    has_rejected_reply: bool,
 }
 
-/// A stream that records its [`Activity`].
+impl Activity {
+    /// Returns the cause of `error`. The `redis` crate reports every failed read as a broken pipe.
+    pub(super) fn explain(&self, error: RedisError) -> RedisError {
+        if !self.has_rejected_reply {
+            return error;
+        }
+        let limit = MAX_RESPONSE_BYTES >> 20;
+        io::Error::other(format!("the server's response is damaged, or exceeds {limit} MiB")).into()
+    }
+}
+
+/// A stream that records its [`Activity`], and limits its replies.
 pub(super) struct Monitored {
     pub(super) stream: Box<dyn ByteStream>,
     pub(super) env: Env,
     pub(super) activity: Arc<Mutex<Activity>>,
+    pub(super) limit: ReplyLimit,
 }
 
 impl AsyncRead for Monitored {
@@ -35,9 +51,15 @@ impl AsyncRead for Monitored {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let start = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        *lock(&self.activity) = Activity { last_read: self.env.now(), unanswered_since: None };
-        Poll::Ready(Ok(()))
+        let checked = self.limit.check(&buffer.filled()[start..]);
+        *lock(&self.activity) = Activity {
+            last_read: self.env.now(),
+            unanswered_since: None,
+            has_rejected_reply: checked.is_err(),
+        };
+        Poll::Ready(checked)
     }
 }
 

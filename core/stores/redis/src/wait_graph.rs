@@ -35,7 +35,9 @@ impl RedisStore {
         if let Err(error) =
             replies.and_then(|it| it.values.into_iter().try_for_each(|it| check(it).map(drop)))
         {
-            tracing::warn!(%error, "cannot record a wait; deadlock detection may be delayed");
+            self.env.log(move || {
+                tracing::warn!(%error, "cannot record a wait; deadlock detection may be delayed");
+            });
         }
     }
 }
