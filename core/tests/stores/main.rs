@@ -10,6 +10,7 @@ mod doctor;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod files;
+mod floods;
 #[cfg(any(feature = "kubernetes", all(feature = "s3", feature = "dynamodb")))]
 mod http;
 #[cfg(feature = "kubernetes")]
@@ -34,6 +35,7 @@ fn main() -> ExitCode {
     // One store after the other, so that its tests overlap and share a server.
     let suites = [
         files::tests(),
+        floods::tests(),
         #[cfg(feature = "etcd")]
         etcd::tests(),
         redis::tests(),

@@ -141,7 +141,7 @@ impl Database {
             // Equal requests cannot overtake each other.
             requests.truncate(requests.iter().take_while(|it| it.mode == first.mode).count());
             let script = self.connector.sql.grant_shared(&first.name, &requests);
-            let request = Request::new(script).on_lock(&first.name);
+            let request = Request::acquire(script).on_lock(&first.name);
             parse_grants(&self.requests.query(request).await?.value)
         } else {
             return Ok(());
@@ -164,7 +164,7 @@ impl Database {
         if waiters.is_empty() {
             return Ok(());
         }
-        let request = Request::new(self.connector.sql.enqueue(name, &waiters)).on_lock(name);
+        let request = Request::acquire(self.connector.sql.enqueue(name, &waiters)).on_lock(name);
         let mut found = Found::parse(&self.requests.query(request).await?.value)?;
         let Status { expires_in, head, .. } = found.status(name);
         batch.decide(|request| {

@@ -22,10 +22,13 @@ pub(super) fn parse_name(text: &str) -> Option<Name> {
     Name::new(String::from_utf8(hex::decode(text).ok()?).ok()?).ok()
 }
 
-/// Removes the last row, which is the database's clock. There is none if the tables do not exist.
+/// Removes the database's clock, which is the row of one column. There are no rows if the tables do not exist.
 pub(super) fn take_clock(rows: &mut Vec<Row>) -> Result<Timestamp> {
-    let Some(row) = rows.pop() else { return Ok(TIME_ZERO) };
-    let wall_us = row.first().and_then(number).ok_or_else(unexpected_row)?;
+    if rows.is_empty() {
+        return Ok(TIME_ZERO);
+    }
+    let index = rows.iter().position(|row| row.len() == 1).ok_or_else(unexpected_row)?;
+    let wall_us = number(&rows.remove(index)[0]).ok_or_else(unexpected_row)?;
     Ok(Timestamp { now: from_micros(wall_us), wall_us })
 }
 

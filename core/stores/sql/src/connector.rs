@@ -254,8 +254,7 @@ impl Connector {
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
         let read_only = timeout_at(env, deadline, connection.run(self.sql.if_read_only())).await;
         if !read_only.ok_or_else(|| queued(url))??.is_empty() {
-            let message = format!("{} is read-only: connect to the primary", self.sql.url);
-            return Err(Error::new(ErrorKind::StoreUnavailable, message).into());
+            return Err(SqlError::read_only(url));
         }
         Ok(connection)
     }

@@ -14,6 +14,12 @@ const PERMISSION_ADVICE: &str = ": create the tables with `leasehold migrate`, a
 /// The columns of one result row, as text.
 pub(super) type Row = Vec<Option<String>>;
 
+/// Returns about how many bytes of memory a row takes.
+pub(super) fn size_of_row(row: &Row) -> usize {
+    let text: usize = row.iter().flatten().map(String::len).sum();
+    size_of::<Row>() + size_of_val(row.as_slice()) + text
+}
+
 /// Receives the payload of each notification, and `None` when the connection ends.
 pub(super) type OnNotification = Arc<dyn Fn(Option<&str>) + Send + Sync>;
 
@@ -33,14 +39,12 @@ pub(super) trait Connection: Send {
     /// Runs one or more statements in one round trip, and returns the rows of all of them.
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>>;
 
-    /// Like [`run`](Self::run), for statements that the server may have planned before.
+    /// Like [`run`](Self::run), for the statements of a request. No write succeeds on a read-only server.
     fn run_script<'a>(
         &'a mut self,
         script: &'a Script,
         wait: RowWait,
-    ) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
-        Box::pin(async move { self.run(&script.to_text(wait)).await })
-    }
+    ) -> BoxFuture<'a, Result<Vec<Row>, SqlError>>;
 }
 
 /// The kinds of failure that the store distinguishes.
@@ -59,6 +63,7 @@ pub(super) enum Failure {
     Busy,
     /// The server, or a proxy before it, has reached a limit on connections.
     Full,
+    /// The server is not the primary. If it was until just now, the statements may have been executed.
     ReadOnly,
     OutOfSpace,
     MissingTable,
@@ -108,6 +113,16 @@ impl SqlError {
             failure,
             error: if failure == Failure::OutOfSpace { error.transient() } else { error },
         }
+    }
+
+    pub(super) fn read_only(url: &SqlUrl) -> Self {
+        let message = format!("{url} is read-only: connect to the primary");
+        Self { failure: Failure::ReadOnly, error: Error::new(ErrorKind::StoreUnavailable, message) }
+    }
+
+    /// Returns whether the statements may have been executed, or may still be.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.error.kind() == ErrorKind::StoreUnavailable && self.failure != Failure::Blocked
     }
 
     pub(super) fn disconnected(url: &SqlUrl, cause: String) -> Self {

@@ -57,7 +57,7 @@ struct StoredRow {
 }
 
 impl StoredRow {
-    /// Parses rows of entries, and then the clock.
+    /// Parses rows of entries, and the clock.
     fn parse_all(mut rows: Vec<Row>) -> Result<(Vec<Self>, Timestamp)> {
         let at = take_clock(&mut rows)?;
         let parse = |row: Row| {

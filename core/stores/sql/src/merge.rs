@@ -4,17 +4,16 @@
 //! A merged statement skips the rows that others have locked, and leaves each request that it does not
 //! decide to requests of its own. MySQL has no `RETURNING`, and its `INSERT` cannot skip a row.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
 use std::time::Duration;
 
+use leasehold_engine::Result;
 use leasehold_engine::raw::runtime::Lanes;
 use leasehold_engine::raw::{AcquireRequest, LeaseRef};
-use leasehold_engine::{ErrorKind, Result};
 
 use super::acquire::parse_grants;
 use super::database::Database;
-use super::driver::Failure;
 use super::release::parse_attempts;
 use super::request::{Patience, Request, Response, Urgency};
 
@@ -47,7 +46,8 @@ impl Database {
                 .await;
         }
         let script = self.connector.sql.grant_unused(from_ref(request));
-        let rows = self.requests.query(Request::new(script).on_lock(&request.name)).await?.value;
+        let rows =
+            self.requests.query(Request::acquire(script).on_lock(&request.name)).await?.value;
         Ok(parse_grants(&rows).remove(&request.attempt_id))
     }
 
@@ -68,13 +68,16 @@ impl Database {
         self.connector.sql.postgres && self.requests.is_saturated(urgency)
     }
 
-    /// After a failure, each request is repeated by itself. Its attempt id makes that safe.
+    /// If the server rejects the statement, each request is repeated by itself.
     async fn grant_all(self, requests: Vec<AcquireRequest>) -> Result<Vec<Option<u64>>> {
         let script = self.connector.sql.grant_unused(&requests);
         // An insert cannot skip a new name that another client is inserting.
-        let request = Request { patience: Patience::Brief, ..Request::new(script) };
-        let response = self.requests.query(request).await;
-        let tokens = response.map(|it| parse_grants(&it.value)).unwrap_or_default();
+        let request = Request { patience: Patience::Brief, ..Request::acquire(script) };
+        let tokens = match self.requests.query(request).await {
+            Ok(response) => parse_grants(&response.value),
+            Err(failed) if failed.is_in_doubt() => return Err(failed.error),
+            Err(_) => HashMap::new(),
+        };
         Ok(requests.iter().map(|request| tokens.get(&request.attempt_id).copied()).collect())
     }
 
@@ -83,11 +86,7 @@ impl Database {
         let request = Request { patience: Patience::Brief, ..Request::urgent(script) };
         let (released, resent) = match self.requests.query(request).await {
             Ok(Response { value, resent }) => (parse_attempts(&value), resent),
-            // Any other error is the server's response to a statement that it has rolled back.
-            Err(failed) => {
-                let is_unavailable = failed.error.kind() == ErrorKind::StoreUnavailable;
-                (HashSet::new(), is_unavailable && failed.failure != Failure::Blocked)
-            }
+            Err(failed) => (HashSet::new(), failed.is_in_doubt()),
         };
         let response =
             |it: &LeaseRef| Response { value: released.contains(&it.attempt_id), resent };

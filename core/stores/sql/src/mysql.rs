@@ -5,15 +5,17 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use leasehold_engine::raw::limits::MAX_RESPONSE_BYTES;
 use leasehold_engine::raw::sys::{ForkSafeOnce, lock};
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
-use leasehold_net::{TlsOptions, TlsVerify, tcp, tls};
+use leasehold_net::{ResponseSize, TlsOptions, TlsVerify, tcp, tls};
 use mysql_async::prelude::Queryable;
 use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts, Value};
 
 use super::SqlUrl;
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use super::script::{RowWait, Script};
 use super::url::is_socket;
 
 /// Overrides the server's defaults. The timeouts are in seconds; see `transaction.rs`. The network
@@ -22,6 +24,12 @@ const SESSION_SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COM
     SET SESSION autocommit = 1, completion_type = 0, innodb_lock_wait_timeout = 2, lock_wait_timeout = 2, \
     net_read_timeout = 2, net_write_timeout = 2, \
     sql_safe_updates = 0, sql_big_selects = 1, sql_select_limit = 18446744073709551615";
+
+/// Fails with an overflow if `read_only` is set, which does not stop an administrator's writes. Only a
+/// stored program could `SIGNAL` an error on a condition. MariaDB 12 has words for the setting's values.
+const REJECT_IF_READ_ONLY: &str =
+    "SELECT 1 FROM DUAL WHERE ~0 + (CONCAT(@@global.read_only) NOT IN ('0', 'OFF')) = 0";
+const ER_DATA_OUT_OF_RANGE: u16 = 1690;
 
 /// How long a server that offered no TLS is not asked for it again.
 const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(600);
@@ -101,6 +109,7 @@ async fn options(url: &SqlUrl, (host, port): &(String, u16)) -> Result<OptsBuild
         .enable_cleartext_plugin(verified)
         .db_name(Some(&url.database))
         .prefer_socket(false)
+        .max_allowed_packet(Some(MAX_RESPONSE_BYTES))
         .tcp_keepalive(Some(tcp::KEEPALIVE_IDLE))
         .init(vec![SESSION_SETTINGS.to_owned(), use_database]))
 }
@@ -142,12 +151,17 @@ impl MysqlConnection {
     async fn query(&mut self, sql: &str) -> mysql_async::Result<Vec<Row>> {
         let mut results = self.connection.query_iter(sql).await?;
         let mut rows = Vec::new();
+        let mut size = ResponseSize::default();
         let text = |value| match value {
             Value::Bytes(bytes) => String::from_utf8(bytes).ok(),
             _ => None,
         };
         while !results.is_empty() {
-            rows.extend(results.map(|row| row.unwrap().into_iter().map(text).collect()).await?);
+            while let Some(row) = results.next().await? {
+                let row = row.unwrap().into_iter().map(text).collect();
+                size.add(driver::size_of_row(&row))?;
+                rows.push(row);
+            }
         }
         results.drop_result().await?;
         Ok(rows)
@@ -158,12 +172,28 @@ impl Connection for MysqlConnection {
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
         Box::pin(async move { self.query(sql).await.map_err(|error| classify(&self.url, &error)) })
     }
+
+    /// The first check keeps writes off a demoted primary. The second shows that the commit came before
+    /// any demotion, so that a switchover waits for it to be replicated.
+    fn run_script<'a>(
+        &'a mut self,
+        script: &'a Script,
+        wait: RowWait,
+    ) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
+        let text = script.to_text(wait);
+        let statements = text.trim_end().trim_end_matches(';');
+        let sql = [REJECT_IF_READ_ONLY, statements, REJECT_IF_READ_ONLY].join("; ");
+        Box::pin(async move { self.run(&sql).await })
+    }
 }
 
 fn classify(url: &SqlUrl, error: &mysql_async::Error) -> SqlError {
     let mysql_async::Error::Server(error) = error else {
         return SqlError::disconnected(url, error.to_string());
     };
+    if error.code == ER_DATA_OUT_OF_RANGE && error.message.contains("read_only") {
+        return SqlError::read_only(url);
+    }
     SqlError::from_server(url, failure_of(error.code, &error.state), &error.message)
 }
 

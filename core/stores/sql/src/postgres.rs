@@ -17,7 +17,7 @@ use futures_util::TryStreamExt;
 use leasehold_engine::raw::runtime::{run_unless, spawn_here};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use leasehold_net::sys::socket::UnixStream;
-use leasehold_net::{TlsOptions, TlsVerify, tcp, tls};
+use leasehold_net::{LimitedStream, ResponseSize, TlsOptions, TlsVerify, tcp, tls};
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
@@ -49,7 +49,7 @@ const PROXY_ERRORS: [(&str, Failure); 9] = [
     ("connect to compute node", Failure::Busy),
 ];
 
-type Stream = Either<tcp::Socket, tcp::Socket<UnixStream>>;
+type Stream = LimitedStream<Either<tcp::Socket, tcp::Socket<UnixStream>>>;
 
 #[derive(Default)]
 pub(super) struct PostgresDriver {
@@ -94,10 +94,12 @@ impl PostgresDriver {
     }
 
     async fn open(&self, host: &str, port: u16) -> std::io::Result<Stream> {
-        if is_socket(host) {
-            return Ok(Either::Right(tcp::connect_unix(&format!("{host}/.s.PGSQL.{port}")).await?));
-        }
-        Ok(Either::Left(tcp::connect(host, port, &self.preferred_address).await?))
+        let socket = if is_socket(host) {
+            Either::Right(tcp::connect_unix(&format!("{host}/.s.PGSQL.{port}")).await?)
+        } else {
+            Either::Left(tcp::connect(host, port, &self.preferred_address).await?)
+        };
+        Ok(LimitedStream::new(socket))
     }
 
     fn connect_error(
@@ -242,12 +244,16 @@ impl PostgresConnection {
         let failed = |error| self.classify(&error);
         let mut messages = pin!(self.client.simple_query_raw(sql).await.map_err(failed)?);
         let mut rows = Vec::new();
+        let mut size = ResponseSize::default();
         let mut completed = 0;
         while let Some(message) = messages.try_next().await.map_err(failed)? {
             match message {
                 SimpleQueryMessage::Row(row) => {
                     let column = |index| row.try_get(index).ok().flatten().map(str::to_owned);
-                    rows.push((0..row.len()).map(column).collect());
+                    let row = (0..row.len()).map(column).collect();
+                    size.add(driver::size_of_row(&row))
+                        .map_err(|cause| SqlError::disconnected(&self.url, cause.to_string()))?;
+                    rows.push(row);
                 }
                 SimpleQueryMessage::CommandComplete(_) => {
                     completed += 1;
@@ -281,6 +287,12 @@ fn classify(url: &SqlUrl, error: &tokio_postgres::Error) -> SqlError {
         let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
         return SqlError::disconnected(url, cause);
     };
+    // See `Statements::on_primary`.
+    if *error.code() == SqlState::INVALID_TEXT_REPRESENTATION
+        && error.message().contains("read_only")
+    {
+        return SqlError::read_only(url);
+    }
     SqlError::from_server(url, failure_of(error.code().code(), error.message()), error.message())
 }
 

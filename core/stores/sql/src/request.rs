@@ -27,6 +27,10 @@ impl Request {
         }
     }
 
+    pub(super) fn acquire(script: Script) -> Self {
+        Self { access: Access::Acquire, ..Self::new(script) }
+    }
+
     pub(super) fn urgent(script: Script) -> Self {
         Self { urgency: Urgency::High, ..Self::new(script) }
     }
@@ -44,6 +48,9 @@ pub(super) enum Access {
     /// application could then not use them.
     Read,
     Write,
+    /// A write that adds a holder or a waiter in one round trip. The pool does not send it again, because
+    /// the first copy may still arrive. The engine does, and then ends the attempt with a tombstone.
+    Acquire,
 }
 
 /// Whether a request may use the reserved connection.

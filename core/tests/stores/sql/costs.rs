@@ -124,7 +124,7 @@ fn free_cycle_is_two_round_trips(server: &SqlServer) {
     if server.kind() == SqlKind::Postgres {
         assert!(cost.statements <= 11 && cost.bytes <= 1100 && cost.unflushed == 0, "{cost:?}");
     } else {
-        assert_eq!(cost.statements, 4);
+        assert_eq!(cost.statements, 8);
     }
 }
 
@@ -159,7 +159,7 @@ fn grant_between_clients_is_a_join_a_release_and_a_confirmation(server: &SqlServ
         assert!(cost.statements <= 19 && cost.unflushed == 1, "{cost:?}");
     } else {
         // Four of them keep a stalled client from blocking the row.
-        assert!(cost.statements <= 22, "{cost:?}");
+        assert!(cost.statements <= 28, "{cost:?}");
     }
     assert_eq!(cost_of(|client| client.semaphore("s", 1).permits(1)).round_trips, 3);
 }

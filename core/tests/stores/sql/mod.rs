@@ -3,6 +3,7 @@
 mod blocked;
 mod connecting;
 mod costs;
+mod delays;
 mod deposed;
 mod doctor;
 mod failover;
@@ -13,6 +14,7 @@ mod neighbour;
 mod pooler;
 mod search_path;
 mod shedlock;
+mod switchover;
 mod transactions;
 
 use leasehold::internal::SqlUrl;
@@ -31,6 +33,7 @@ pub(crate) fn tests() -> Vec<Test> {
             connecting::CASES,
             transactions::CASES,
             blocked::CASES,
+            delays::CASES,
             costs::CASES,
             load::CASES,
             model::CASES,
@@ -44,9 +47,15 @@ pub(crate) fn tests() -> Vec<Test> {
         tests.extend(suite::tests(Tier::Rest, kind.name(), &cases, move |case| server.run(case)));
     }
     tests.extend(
-        [failover::tests(), deposed::tests(), doctor::tests(), neighbour::tests()]
-            .into_iter()
-            .flatten(),
+        [
+            failover::tests(),
+            switchover::tests(),
+            deposed::tests(),
+            doctor::tests(),
+            neighbour::tests(),
+        ]
+        .into_iter()
+        .flatten(),
     );
     tests
 }

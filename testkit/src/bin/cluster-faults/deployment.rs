@@ -34,7 +34,7 @@ pub(crate) enum Kind {
     Redlock,
     /// A primary and a synchronous standby, which an operator promotes.
     Postgres,
-    /// One server, without a replica.
+    /// A primary and a replica, which an operator switches. The clients' user is an administrator.
     Mysql,
     /// Three API servers behind one host name, each with its own member of etcd.
     Kubernetes,
@@ -88,7 +88,7 @@ impl Deployment {
             Kind::Sentinel | Kind::Redlock => ("redis", 3),
             Kind::Cluster => ("redis", 6),
             Kind::Postgres => ("postgresql", 2),
-            Kind::Mysql => ("mysql", 1),
+            Kind::Mysql => ("mysql", 2),
         };
         let dir = tempfile::tempdir_in("/run").expect("/run is writable");
         fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777)).expect("we own it");
@@ -129,6 +129,9 @@ impl Deployment {
                 .args(self.servers.iter().map(|host| format!("{}:6379", host.address()))));
         }
         self.wait_until_healthy();
+        if self.kind == Kind::Mysql {
+            self.follow_primary(Host(1));
+        }
         if self.kind == Kind::Cluster {
             self.skew_shards();
             // The nodes take the step for a timeout of their peers.
@@ -362,11 +365,14 @@ impl Deployment {
         let init = data.with_extension("sql");
         if !data.exists() {
             run(command().arg("--initialize-insecure"));
-            let sql = "CREATE DATABASE IF NOT EXISTS locks;\nCREATE USER IF NOT EXISTS locks;\n\
-                       GRANT ALL ON locks.* TO locks;\n";
+            let sql = "SET sql_log_bin = 0;\nCREATE DATABASE IF NOT EXISTS locks;\nCREATE USER IF NOT EXISTS locks;\n\
+                       GRANT ALL ON *.* TO locks;\n";
             fs::write(&init, sql).expect("/run is writable");
         }
         let mut command = command();
+        command.args(["--gtid-mode=ON", "--enforce-gtid-consistency=ON"]);
+        command.arg(format!("--server-id={}", host.0 + 1));
+        command.args((host != self.primary).then_some("--read-only"));
         self.spawn(host, command.arg(format!("--init-file={}", init.display())));
     }
 

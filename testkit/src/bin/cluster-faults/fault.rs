@@ -15,6 +15,8 @@ pub(crate) enum Fault {
     /// The victim is paused for most of a ttl, resumes, and is then cut off with a follower.
     PauseThenSplit,
     RollingRestart,
+    /// The primary becomes a read-only replica of its replica, and keeps its connections.
+    Switchover,
     /// The victim loses the Sentinels. A replica is added, and promoted when the leader is isolated.
     NewReplica,
     /// The slot of the contended lock moves to a node whose clock differs.
@@ -46,7 +48,7 @@ impl Fault {
             Kind::Redlock => vec![Split, Pause, Kill, PauseThenSplit, ServerClock],
             // Without its only synchronous standby, the primary rightly stops.
             Kind::Postgres => vec![Split, Isolate, Pause, Kill, BlockedRow],
-            Kind::Mysql => vec![BlockedRow],
+            Kind::Mysql => vec![Switchover, BlockedRow],
         };
         faults.extend([RollingRestart, ClientClock, PauseClient, KillClient]);
         if let Ok(selected) = std::env::var("LEASEHOLD_FAULTS") {

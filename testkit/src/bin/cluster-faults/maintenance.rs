@@ -27,6 +27,36 @@ impl Deployment {
         }
     }
 
+    /// Promotes MySQL's replica without losing a commit.
+    pub(crate) fn switch_over(&mut self) {
+        let old = self.primary;
+        self.primary = Host(1 - old.0);
+        let committed = self.connect(old).run("SET GLOBAL read_only = ON; SELECT @@gtid_executed");
+        let mut new = self.connect(self.primary);
+        let timed_out =
+            new.run(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{}', 60)", committed[0]));
+        assert_eq!(
+            timed_out,
+            ["0"],
+            "the replica has stopped, perhaps because a client wrote to it"
+        );
+        new.run("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF");
+        self.follow_primary(old);
+    }
+
+    /// Makes a MySQL server a replica.
+    pub(crate) fn follow_primary(&self, replica: Host) {
+        self.connect(replica).run(&format!(
+            "CHANGE REPLICATION SOURCE TO source_host = '{}', source_user = 'locks', \
+             source_auto_position = 1, source_connect_retry = 1, source_retry_count = 1000; START REPLICA",
+            self.primary.address()
+        ));
+    }
+
+    fn connect(&self, host: Host) -> SqlConnection {
+        SqlConnection::open(&self.url_of(&[host]))
+    }
+
     /// Adds a replica that the Sentinels will promote next, unless there is no host left for one.
     pub(crate) fn add_preferred_replica(&mut self, primary: Host) {
         let host = Host(self.servers.len() as u8);
@@ -75,7 +105,7 @@ impl Deployment {
             set_slot(from, &slot_of(from, lock), "MIGRATING", to);
             return;
         }
-        let mut session = SqlConnection::open(&self.url_of(&[self.primary]));
+        let mut session = self.connect(self.primary);
         session
             .run(&format!("BEGIN; SELECT 1 FROM leasehold_locks WHERE name = '{lock}' FOR UPDATE"));
         self.blocking_session = Some(session);

@@ -226,6 +226,12 @@ impl Run<'_> {
                 deployment.restart_in_turn(random);
                 return Duration::ZERO;
             }
+            Fault::Switchover => {
+                deployment.switch_over();
+                // A new process finds the new primary, whatever the others do.
+                VICTIM.signal(Signal::KILL);
+                clients.start_worker(VICTIM);
+            }
             Fault::Reshard => {
                 deployment.reshard(MUTEX, random);
                 return Duration::ZERO;

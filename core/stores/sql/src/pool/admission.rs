@@ -34,6 +34,7 @@ impl Pool {
         urgency: Urgency,
         sql: String,
     ) -> Result<Vec<Row>, SqlError> {
+        let sql = self.connector.sql.on_primary(sql);
         let request = Request { access: Access::Read, urgency, ..Request::new(sql) };
         Ok(self.query(request).await?.value)
     }

@@ -138,11 +138,12 @@ impl Pool {
                 self.close_idle();
             }
             retries += 1;
+            let may_resend =
+                (reused || replaced) && !committing && job.request.access != Access::Acquire;
             match failed.failure {
                 _ if retries > MAX_RETRIES || env.now() >= deadline => return Err(failed),
                 Failure::Conflict => {}
-                Failure::ReadOnly if reused => {}
-                Failure::Disconnected if (reused || replaced) && !committing => {
+                Failure::Disconnected | Failure::ReadOnly if may_resend => {
                     job.resent.store(true, Ordering::Relaxed);
                 }
                 Failure::MissingTable if !std::mem::replace(&mut created, true) => {

@@ -27,6 +27,8 @@ pub(super) struct ShedLockRow {
     /// The last holder's attempt, unless it is a ShedLock client or has released the lock.
     pub(super) attempt: Option<AttemptId>,
     pub(super) client_info: Arc<ClientInfo>,
+    /// When the lock was last taken, since the epoch, or 0 if that is unknown.
+    pub(super) locked_at_us: i64,
     /// Zero if the lock is free.
     pub(super) remaining: Duration,
 }
@@ -47,11 +49,13 @@ impl ShedLockRow {
         let mut client_info = ClientInfo::default();
         client_info.host = host.to_owned();
         client_info.pid = pid;
-        client_info.since = number(&locked_at_us).map(wall_time::from_micros);
+        client_info.since =
+            number(&locked_at_us).filter(|time| *time > 0).map(wall_time::from_micros);
         client_info.note = note.to_owned();
         let client_info = Arc::new(client_info);
         let remaining = Duration::from_micros(number(&remaining_us)?);
-        Some(Self { name: name?, attempt, client_info, remaining })
+        let locked_at_us = locked_at_us?.parse().ok()?;
+        Some(Self { name: name?, attempt, client_info, locked_at_us, remaining })
     }
 
     pub(super) fn is_held(&self) -> bool {

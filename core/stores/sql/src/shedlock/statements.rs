@@ -7,7 +7,7 @@ use std::time::Duration;
 use leasehold_engine::Name;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, LeaseRef, TransferRequest};
 
-use super::row::{MARKER, locked_by};
+use super::row::{MARKER, ShedLockRow, locked_by};
 use crate::script::{Script, Statement};
 use crate::statements::Statements;
 
@@ -17,8 +17,9 @@ pub(super) struct ShedLockStatements<'a> {
 }
 
 impl ShedLockStatements<'_> {
-    /// Takes the lock if it is free. A repeated request extends its own lease.
-    pub(super) fn acquire(&self, request: &AcquireRequest) -> Script {
+    /// Takes the lock if it is free, and has not been taken since a read returned `seen`. The table has no
+    /// tombstones, so only that rejects a late copy. A repeated request extends its own lease.
+    pub(super) fn acquire(&self, request: &AcquireRequest, seen: Option<&ShedLockRow>) -> Script {
         let table = self.table;
         let now = self.now();
         let name = self.text(request.name.as_str());
@@ -37,7 +38,12 @@ impl ShedLockStatements<'_> {
             self.after(request.ttl + request.lock_delay),
             self.text(&locked_by(&request.client_info, request.attempt_id))
         );
-        let condition = format!("lock_until <= {now} OR {}", written_by(request.attempt_id));
+        let is_unchanged = match seen {
+            Some(row) => format!("{} = {}", self.locked_at_us(), row.locked_at_us),
+            None => "locked_by = ''".to_owned(),
+        };
+        let is_own = written_by(request.attempt_id);
+        let condition = format!("(lock_until <= {now} AND {is_unchanged}) OR {is_own}");
         self.transaction(insert, &request.name, &set, &condition)
     }
 
@@ -113,19 +119,24 @@ impl ShedLockStatements<'_> {
     }
 
     fn select(&self, condition: &str) -> String {
-        let micros = |from: &str, to: &str| {
-            if self.sql.postgres {
-                format!("(extract(epoch FROM {to} - {from}) * 1000000)::bigint")
-            } else {
-                format!("TIMESTAMPDIFF(MICROSECOND, {from}, {to})")
-            }
-        };
         format!(
             "SELECT name, locked_by, GREATEST({}, 0), {} FROM {} WHERE {condition}",
-            micros(self.now(), "lock_until"),
-            micros("TIMESTAMP '1970-01-01 00:00:00'", "locked_at"),
+            self.micros(self.now(), "lock_until"),
+            self.locked_at_us(),
             self.table
         )
+    }
+
+    fn locked_at_us(&self) -> String {
+        format!("COALESCE({}, 0)", self.micros("TIMESTAMP '1970-01-01 00:00:00'", "locked_at"))
+    }
+
+    fn micros(&self, from: &str, to: &str) -> String {
+        if self.sql.postgres {
+            format!("(extract(epoch FROM {to} - {from}) * 1000000)::bigint")
+        } else {
+            format!("TIMESTAMPDIFF(MICROSECOND, {from}, {to})")
+        }
     }
 
     /// The time, rounded down to the columns' precision, so that a released lock is free at once.

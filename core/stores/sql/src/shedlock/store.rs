@@ -106,10 +106,19 @@ impl ShedLockStore {
         self.acquires.submit(&self.connector.env, name.clone(), statements, run).await
     }
 
+    /// Takes the lock unless another attempt holds it, and returns its row.
+    async fn take_if_free(&self, request: &AcquireRequest) -> Result<ShedLockRow> {
+        let sql = self.sql().await?;
+        let seen = match self.read(sql.read(&request.name)).await?.pop() {
+            Some(row) if row.is_held() && !row.is_held_by(request.attempt_id) => return Ok(row),
+            seen => seen,
+        };
+        let rows = self.in_turn(&request.name, Some(sql.acquire(request, seen.as_ref()))).await?;
+        ShedLockRow::parse_all(rows)?.pop().ok_or_else(unexpected_row)
+    }
+
     async fn acquire_one(&self, request: &AcquireRequest) -> Result<AcquireResponse> {
-        let rows = self.in_turn(&request.name, Some(self.sql().await?.acquire(request))).await?;
-        let row = ShedLockRow::parse_all(rows)?.pop();
-        let row = row.ok_or_else(unexpected_row)?;
+        let row = self.take_if_free(request).await?;
         Ok(match request.wait {
             _ if row.attempt == Some(request.attempt_id) => {
                 let granted_ttl = request.ttl + request.lock_delay;

@@ -1,5 +1,5 @@
 //! Reads and writes key-value entries. Each read returns rows of name, last token and state, and
-//! then the clock.
+//! the clock.
 
 use leasehold_engine::Name;
 
@@ -16,7 +16,7 @@ impl Statements {
     }
 
     fn read_entries(&self, state: &str, condition: &str) -> String {
-        format!("{}; SELECT {}", self.select_entries(state, condition), self.clock)
+        self.after_clock(&self.select_entries(state, condition))
     }
 
     pub(crate) fn read_entry(&self, name: &Name) -> String {

@@ -92,6 +92,18 @@ impl Statements {
         }
     }
 
+    /// Makes `reads` fail on a read-only server, whose rows may be stale. MySQL's driver does that for every
+    /// request.
+    pub(crate) fn on_primary(&self, reads: String) -> String {
+        if !self.postgres {
+            return reads;
+        }
+        format!(
+            "{reads}; SELECT WHERE \
+             (CASE current_setting('transaction_read_only') WHEN 'on' THEN 'read_only' END)::boolean"
+        )
+    }
+
     /// Starts a transaction that changes no table, but whose commit the synchronous replicas must confirm.
     pub(crate) fn test_write(&self, unique: AttemptId) -> Script {
         let write = if self.postgres {

@@ -59,7 +59,7 @@ impl Statements {
         ])
     }
 
-    /// Reads the rows of locks and of their holders, runs `reads`, and reads the clock.
+    /// Reads the clock and the rows of locks and of their holders, and runs `reads`.
     pub(crate) fn read_rows(&self, names: &[&Name], reads: &[String]) -> String {
         self.read_where(&self.literals().any("name", names.iter().copied()), reads)
     }
@@ -69,14 +69,14 @@ impl Statements {
         self.on_snapshot(&[&rows, reads].concat())
     }
 
-    /// Reads, in order, the rows of up to `limit` locks that may be in use, and then the clock.
+    /// Reads, in order, the rows of up to `limit` locks that may be in use, with the clock.
     pub(crate) fn list_locks(&self, prefix: &str, after: Option<&Name>, limit: usize) -> String {
         let condition = format!(
             "{} AND (held_until > {} OR holder_rows > 0 OR waiter_rows > 0) ORDER BY name LIMIT {limit}",
             self.name_range(prefix, after),
             self.now
         );
-        format!("{}; SELECT {}", self.select_locks(&condition), self.clock)
+        self.after_clock(&self.select_locks(&condition))
     }
 
     /// Reads the waiters of `owner`, and their locks.

@@ -113,14 +113,20 @@ impl Statements {
         if self.postgres { "ROLLBACK" } else { MYSQL_ROLLBACK }
     }
 
-    /// Runs `reads` on one snapshot, and then reads the clock.
+    /// Reads the clock, and then runs `reads`, which lock nothing. They can stall after their snapshot, and
+    /// by a later time, a lease would seem expired although it has been renewed.
+    pub(super) fn after_clock(&self, reads: &str) -> String {
+        format!("SELECT {}; {reads}", self.now)
+    }
+
+    /// Reads the clock, and then runs `reads` on one snapshot.
     pub(super) fn on_snapshot(&self, reads: &[String]) -> String {
         let begin = if self.postgres {
             "BEGIN ISOLATION LEVEL REPEATABLE READ"
         } else {
             "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION"
         };
-        format!("{begin}; {}; SELECT {}; ROLLBACK", reads.join("; "), self.clock)
+        format!("{begin}; {}; ROLLBACK", self.after_clock(&reads.join("; ")))
     }
 }
 
