@@ -14,6 +14,8 @@ use crate::Dated;
 pub(crate) const DATE_RESOLUTION: Duration = Duration::from_secs(1);
 /// The local clock's rate may differ from the store's by one part in this many.
 const DRIFT_DIVISOR: u32 = 1000;
+/// Behind a load balancer, every other response can jump.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One reading of the store's clock.
 #[derive(Clone, Copy, Debug)]
@@ -36,10 +38,38 @@ impl StoreClock {
         self.date + (elapsed - elapsed / DRIFT_DIVISOR)
     }
 
+    /// Returns a time that the host had reached when the request was sent.
+    pub(crate) fn earliest_when_sent(&self) -> BootTime {
+        self.date.before(self.received.since(self.sent))
+    }
+
     /// Returns a time that none of the store's hosts has passed at the local time `now`.
     pub(crate) fn latest(&self, now: BootTime) -> BootTime {
         let elapsed = now.since(self.sent);
         self.date + DATE_RESOLUTION + self.skew + (elapsed + elapsed / DRIFT_DIVISOR)
+    }
+}
+
+/// Finds consecutive readings that differ by more than `clock_skew`.
+#[derive(Default)]
+pub(crate) struct JumpDetector {
+    previous: Option<StoreClock>,
+    next_warning: BootTime,
+}
+
+impl JumpDetector {
+    /// Returns by about how many seconds `clock` has jumped, if a warning is due.
+    pub(crate) fn check(&mut self, clock: StoreClock) -> Option<u64> {
+        let previous = self.previous.replace(clock)?;
+        let now = clock.received.max(previous.received);
+        let mut readings = [previous, clock];
+        readings.sort_by_key(|reading| reading.earliest(now));
+        let [behind, ahead] = readings;
+        if ahead.earliest(now) <= behind.latest(now) || now < self.next_warning {
+            return None;
+        }
+        self.next_warning = now + WARNING_INTERVAL;
+        Some(ahead.earliest(now).since(behind.earliest(now)).as_secs())
     }
 }
 
@@ -50,4 +80,23 @@ pub(crate) fn from_micros(micros: u64) -> BootTime {
 /// Rounds up, so that a stored expiry is never early.
 pub(crate) fn to_micros(time: BootTime) -> u64 {
     time.as_nanos().div_ceil(1000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_jump_in_either_direction_is_reported_once_a_minute() {
+        let mut detector = JumpDetector::default();
+        let mut is_reported = |seconds: u64, error: u64| {
+            let now = BootTime::default() + Duration::from_secs(seconds);
+            let response = Dated { value: (), date: seconds + error, sent: now, received: now };
+            detector.check(StoreClock::of(&response, Duration::from_secs(1))).is_some()
+        };
+        assert!(!is_reported(0, 0) && !is_reported(1, 2) && !is_reported(2, 0));
+        assert!(is_reported(3, 20));
+        assert!(!is_reported(4, 0) && !is_reported(5, 20));
+        assert!(is_reported(100, 0));
+    }
 }

@@ -13,10 +13,10 @@ use leasehold_engine::raw::{BootTime, Env, Timestamp, record_if_reply};
 use leasehold_engine::{Error, ErrorKind, Result};
 use tokio::sync::Semaphore;
 
-use crate::clock::{StoreClock, from_micros, to_micros};
+use crate::clock::{JumpDetector, StoreClock, from_micros, to_micros};
 use crate::local::LocalState;
 use crate::sweep::Sweeper;
-use crate::{Key, Kind, Record, RecordBackend, Settings, Stored, Traffic, Version};
+use crate::{Dated, Key, Kind, Record, RecordBackend, Settings, Stored, Traffic, Version};
 
 /// The time for a read and its write, and for all rounds of a commit. A grant that takes longer is not
 /// used, because its fencing token may be older than one that was issued meanwhile.
@@ -30,6 +30,7 @@ pub(crate) struct Records {
     pub(crate) backend: Arc<dyn RecordBackend>,
     pub(crate) settings: Settings,
     pub(crate) local: LocalState,
+    pub(crate) jumps: Mutex<JumpDetector>,
     pub(crate) sweeper: Arc<Sweeper>,
     /// Limits the commits that read and then write. In a burst, each write would otherwise wait behind
     /// all reads, and time out.
@@ -89,9 +90,19 @@ pub(crate) enum Action {
 impl Draft {
     /// Judges a record at the time of the read that returned it. By a later time, a lease could seem
     /// expired although it has been renewed since, or although the next read shows it again.
-    pub(crate) fn from_read(snapshot: Snapshot, earlier: Earlier) -> Self {
+    fn from_read(snapshot: Snapshot, earlier: Earlier) -> Self {
         let received = snapshot.clock.received;
         Self::new(snapshot, received, earlier)
+    }
+
+    /// Judges a record that will not be written. The store may have stalled between reading it and setting
+    /// the `Date`, and no conflict would show that it has been renewed meanwhile.
+    pub(crate) fn for_view(snapshot: Snapshot) -> Self {
+        let read_at =
+            snapshot.clock.earliest_when_sent().max(from_micros(snapshot.record.written_at));
+        let mut draft = Self::from_read(snapshot, Earlier::NotApplied);
+        draft.set_time_back(read_at);
+        draft
     }
 
     fn new(snapshot: Snapshot, local_time: BootTime, earlier: Earlier) -> Self {
@@ -102,6 +113,13 @@ impl Draft {
         let at = Timestamp { now, wall_us: to_micros(now) };
         let margin = latest.since(now);
         Self { record, version, clock, at, margin, local_time, earlier, action: Action::None }
+    }
+
+    /// Lowers the time by which leases expire to at most `limit`. No new lease is shortened.
+    pub(crate) fn set_time_back(&mut self, limit: BootTime) {
+        let now = self.at.now.min(limit);
+        self.margin += self.at.now.since(now);
+        self.at.now = now;
     }
 
     pub(crate) fn require(&mut self, action: Action) {
@@ -118,11 +136,22 @@ struct Commit<'a> {
 }
 
 impl Records {
+    /// Reads the store's clock from `response`, and warns if it has jumped.
+    fn clock_of<T>(&self, response: &Dated<T>) -> StoreClock {
+        let clock = StoreClock::of(response, self.settings.clock_skew);
+        if let Some(seconds) = lock(&self.jumps).check(clock) {
+            self.env.log(move || {
+                tracing::warn!(seconds, "the store's time has jumped, so a lease may end early or late: check its hosts' clocks");
+            });
+        }
+        clock
+    }
+
     pub(crate) async fn read(&self, key: &Key, traffic: Traffic) -> Result<Snapshot> {
         let response = self.backend.read(key, traffic).await;
         record_if_reply(&self.env, &response);
         let response = response?;
-        let clock = StoreClock::of(&response, self.settings.clock_skew);
+        let clock = self.clock_of(&response);
         let Some(Stored { record, version }) = response.value else {
             return Ok(Snapshot { record: Record::empty(&key.name), version: None, clock });
         };
@@ -136,7 +165,7 @@ impl Records {
         if snapshot.as_ref().is_err_and(is_lost_connection) {
             snapshot = self.read(key, Traffic::Requests).await;
         }
-        Ok(Draft::from_read(snapshot?, Earlier::NotApplied))
+        Ok(Draft::for_view(snapshot?))
     }
 
     /// Applies `change` to a record, and returns its result once that is known to be true. It is called
@@ -230,12 +259,6 @@ impl Records {
         // The store's clock has stepped, or the local one has stood still. The expiry may be wrong.
         let is_misdated = after.date > before.latest(after.received)
             || before.date > after.latest(after.received);
-        if is_misdated {
-            let name = commit.key.name.clone();
-            self.env.log(move || {
-                tracing::warn!(%name, "the store's time has jumped, so a lease may end early or late: check its hosts' clocks");
-            });
-        }
         let is_late = was_read && after.received.since(before.sent) > COMMIT_TIMEOUT;
         if is_misdated || is_late {
             return Ok(None);
@@ -261,7 +284,7 @@ impl Records {
             commit.earlier = earlier.max(Earlier::Unknown);
         }
         let response = response?;
-        let clock = StoreClock::of(&response, self.settings.clock_skew);
+        let clock = self.clock_of(&response);
         let Some(version) = response.value else { return Ok(None) };
         commit.earlier = Earlier::Applied;
         if expected.is_none() {

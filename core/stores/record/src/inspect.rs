@@ -9,7 +9,7 @@ use leasehold_engine::raw::{InspectQuery, Listing, Page};
 use leasehold_engine::{LockInfo, Name, Result};
 
 use crate::clock::StoreClock;
-use crate::commit::{Draft, Earlier, Records, Snapshot};
+use crate::commit::{Draft, Records, Snapshot};
 use crate::operation::describe_foreign;
 use crate::{Key, Kind, ListQuery, Stored, table};
 
@@ -62,7 +62,7 @@ impl Records {
                 }
                 let name = Name::new(record.name())?;
                 let snapshot = Snapshot { record, version: Some(version), clock };
-                let draft = Draft::from_read(snapshot, Earlier::NotApplied);
+                let draft = Draft::for_view(snapshot);
                 found.extend(select(&name, &draft)?.map(|value| (name, value)));
             }
             cursor = page.value.next;

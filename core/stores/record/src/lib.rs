@@ -12,6 +12,7 @@ mod commit;
 mod inspect;
 mod kv;
 mod local;
+mod observation;
 mod operation;
 mod record;
 mod settings;

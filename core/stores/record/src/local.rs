@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use leasehold_engine::Name;
 use leasehold_engine::raw::sys::lock;
-use leasehold_engine::raw::{BootTime, Env};
+use leasehold_engine::raw::{AttemptId, BootTime, Env};
 
-use crate::commit::Snapshot;
+use crate::commit::{Draft, Snapshot};
+use crate::observation::Observation;
 use crate::{ForeignHolder, Version};
 
 /// How long a lock is remembered after its last use, beyond the lifetime of its leases.
@@ -33,6 +34,8 @@ struct LocalLock {
     in_doubt: Option<Option<Version>>,
     /// Another library's holder, and since when it has been seen without a renewal.
     foreign: Option<(ForeignHolder, BootTime)>,
+    /// The leases that this client has last seen, if there were any.
+    observation: Option<Observation>,
     keep_until: BootTime,
 }
 
@@ -55,6 +58,7 @@ impl LocalState {
         let ttl = snapshot.record.shortest_ttl();
         self.update(env, name, ttl.unwrap_or_default(), |local| {
             local.written = ttl.map(|ttl| (snapshot, drafted_at + ttl));
+            local.observation.take_if(|_| ttl.is_none());
         });
     }
 
@@ -71,8 +75,27 @@ impl LocalState {
         self.update(env, name, Duration::ZERO, |local| local.in_doubt = expected);
     }
 
+    /// Remembers the leases of `draft`, and keeps those from expiring that this client knows to be live.
+    pub(crate) fn observe_leases(
+        &self,
+        env: &Env,
+        name: &Name,
+        draft: &mut Draft,
+        waiters: &[AttemptId],
+    ) {
+        let Some(ttl) = draft.record.shortest_ttl() else { return };
+        self.update(env, name, ttl, |local| {
+            let previous = local.observation.as_ref();
+            let observation = Observation::new(previous, draft, waiters);
+            observation.delay_expiries(draft);
+            if !previous.is_some_and(|previous| previous.is_newer_than(&observation)) {
+                local.observation = Some(observation);
+            }
+        });
+    }
+
     /// Returns since when `holder` has been seen without a renewal. It was last seen at `received`.
-    pub(crate) fn observe(
+    pub(crate) fn observe_foreign(
         &self,
         env: &Env,
         name: &Name,
@@ -101,7 +124,11 @@ impl LocalState {
         let local = inner.locks.entry(name.clone()).or_default();
         local.keep_until = local.keep_until.max(now + keep_for + LINGER);
         let result = change(local);
-        if local.written.is_none() && local.in_doubt.is_none() && local.foreign.is_none() {
+        if local.written.is_none()
+            && local.in_doubt.is_none()
+            && local.foreign.is_none()
+            && local.observation.is_none()
+        {
             inner.locks.remove(name);
         }
         result

@@ -55,7 +55,13 @@ impl Records {
         };
         let last_written = self.local.last_written(&self.env, name);
         let assumed = last_written.filter(|_| operations.iter().all(is_by_holder));
+        let waiter = |operation: &Operation| match operation {
+            Operation::Acquire(request) => Some(request.attempt_id),
+            _ => None,
+        };
+        let waiters: Vec<_> = operations.iter().filter_map(waiter).collect();
         let change = |draft: &mut Draft| {
+            self.local.observe_leases(&self.env, name, draft, &waiters);
             let mut locks = table::load(&draft.record, name, draft.at.now)?;
             let mut lock = Lock { records: self, name, draft, table: locks.rows(name) };
             let outcomes = operations.iter_mut().map(|operation| lock.apply(operation));
@@ -133,7 +139,7 @@ impl Lock<'_> {
     fn live_foreign_holder(&self, lock_delay: Duration) -> Option<CurrentHolder> {
         let holder = self.draft.record.foreign.as_ref()?;
         let Records { env, local, .. } = self.records;
-        let seen_since = local.observe(env, self.name, holder, self.draft.clock.received);
+        let seen_since = local.observe_foreign(env, self.name, holder, self.draft.clock.received);
         let expiry: BootTime = seen_since + holder.duration + lock_delay;
         (self.draft.clock.sent < expiry).then(|| CurrentHolder {
             expires_in: Some(expiry.since(self.draft.local_time)),

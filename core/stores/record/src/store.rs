@@ -69,6 +69,7 @@ impl RecordStore {
             backend,
             settings,
             local: Default::default(),
+            jumps: Default::default(),
             turns: Semaphore::new(MAX_CONCURRENT_COMMITS),
             last_progress_at: Default::default(),
         };

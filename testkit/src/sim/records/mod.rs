@@ -48,6 +48,10 @@ struct World {
     host_skew: Duration,
     /// For each node, how long it stalls between the arrival of a response and its use.
     stalls: [Option<Duration>; NODES + 1],
+    /// For each node, how long the store takes between reading a record and dating its response.
+    store_stalls: [Duration; NODES + 1],
+    /// For each node, how far ahead the host is that it reaches, beyond `host_skew`.
+    clock_errors: Mutex<[Duration; NODES + 1]>,
     /// Tickets that no worker has resumed yet, each with its lock and its fencing token.
     tickets: Mutex<Vec<(String, &'static str, u64)>>,
 }
@@ -112,6 +116,8 @@ impl World {
             fault_rate: random.choose(&[5, 15, 50]),
             host_skew: CLOCK_SKEW,
             stalls: Default::default(),
+            store_stalls: Default::default(),
+            clock_errors: Mutex::default(),
             tickets: Mutex::default(),
             random,
         }

@@ -61,7 +61,8 @@ impl SimBackend {
         request: impl Fn(&mut Server) -> T + Clone + Send + 'static,
     ) -> Result<Dated<T>> {
         let scheduler = &self.world.scheduler;
-        let sent = scheduler.local_now(self.process.node);
+        let node = self.process.node;
+        let sent = scheduler.local_now(node);
         let (sender, mut responses) = mpsc::unbounded_channel();
         // The destructors of a crashed process must have no effects.
         let (copies, breaks) =
@@ -71,9 +72,10 @@ impl SimBackend {
             let (request, sender) = (request.clone(), sender.clone());
             scheduler.schedule(scheduler.now() + request_delay, move || {
                 let value = request(&mut lock(&world.server));
-                let now = world.scheduler.now();
+                let now = world.scheduler.now() + world.store_stalls[node].as_nanos() as u64;
+                let error = lock(&world.clock_errors)[node].as_nanos() as u64;
                 let skew = world.random.choose(&[0, world.host_skew.as_nanos() as u64]);
-                let response = (value, (EPOCH + now + skew) / SECOND);
+                let response = (value, (EPOCH + now + skew + error) / SECOND);
                 if let Some(delay) = response_delay {
                     world.scheduler.schedule(now + delay, move || drop(sender.send(response)));
                 }
