@@ -3,13 +3,16 @@
 #![allow(clippy::disallowed_methods, reason = "tests real threads and thread exit")]
 
 use std::cell::RefCell;
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
-use leasehold::release_all;
-use leasehold::{Client, Lease, block_on};
+use leasehold::recipes::RequestReleaseOptions;
+use leasehold::{
+    BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Lease, block_on,
+    release_all,
+};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
@@ -92,6 +95,93 @@ fn listener_can_call_release_all() {
         sender.send(()).expect("receiver exists");
     });
     receiver.recv_timeout(TIMEOUT).expect("release_all returns");
+}
+
+/// Stands for user code that blocks, until the test ends.
+#[derive(Debug)]
+struct Blocker {
+    entered: Sender<()>,
+    unblocked: Mutex<Receiver<()>>,
+}
+
+impl Blocker {
+    fn block(&self) {
+        let _ = self.entered.send(());
+        let _ = self.unblocked.lock().expect("not poisoned").recv();
+    }
+}
+
+impl CredentialsProvider for Blocker {
+    fn credentials(&self) -> BoxFuture<'_, leasehold::Result<Credentials>> {
+        self.block();
+        Box::pin(async { Ok(Credentials::new("password")) })
+    }
+}
+
+/// Checks that timers, renewals and other listeners work while the user code of `start` blocks.
+fn assert_blocking_delays_nothing(start: fn(Client, Blocker)) {
+    let _serial = serialize();
+    let client = leasehold::connect("memory://").expect("client is created");
+    let (entered, has_entered) = channel();
+    let (_unblock_on_drop, unblocked) = channel();
+    let blocker = Blocker { entered, unblocked: Mutex::new(unblocked) };
+    let blocked_client = client.clone();
+    std::thread::spawn(move || start(blocked_client, blocker));
+    has_entered.recv_timeout(TIMEOUT).expect("the user code runs");
+
+    let (sender, was_renewed) = channel();
+    std::thread::spawn(move || {
+        let lock = client.lock("renewed").ttl(Duration::from_secs(2));
+        let renewed = lock.clone().acquire_blocking().expect("lock is free");
+        lock.wait(Duration::from_millis(10)).acquire_blocking().expect_err("the wait expires");
+        let expiring = expiring_lease(&client, 2500);
+        expiring.on_lost(move |_| _ = sender.send(renewed.is_held()));
+        block_on(expiring.lost());
+    });
+    assert_eq!(was_renewed.recv_timeout(TIMEOUT / 3), Ok(true));
+}
+
+#[test]
+fn blocking_loss_listener_delays_nothing() {
+    assert_blocking_delays_nothing(|client, blocker| {
+        let lease = expiring_lease(&client, 500);
+        lease.on_lost(move |_| blocker.block());
+        block_on(lease.lost());
+    });
+}
+
+#[test]
+fn blocking_release_request_listener_delays_nothing() {
+    assert_blocking_delays_nothing(|client, blocker| {
+        let lease = client.lock("asked").acquire_blocking().expect("lock is free");
+        lease.on_release_requested(move |_| blocker.block());
+        let request = RequestReleaseOptions::new("deploy", TIMEOUT);
+        let _ = block_on(client.request_release("asked", &request));
+    });
+}
+
+#[test]
+fn blocking_credentials_provider_delays_nothing() {
+    assert_blocking_delays_nothing(|_, blocker| {
+        let options = ClientOptions::default().credentials(Arc::new(blocker));
+        let client = leasehold::connect_with("redis://127.0.0.1:1", options);
+        let _ = block_on(client.expect("client is created").ping());
+    });
+}
+
+/// The listener stops the holder's work, so the next holder must not start before it.
+#[test]
+fn release_all_calls_the_listener_before_it_frees_the_lock() {
+    let _serial = serialize();
+    let client = client();
+    let lease = client.lock("stopping").acquire_blocking().expect("lock is free");
+    let (sender, was_busy) = channel();
+    lease.on_lost(move |_| {
+        let next = client.lock("stopping").wait(Duration::from_millis(200)).acquire_blocking();
+        sender.send(next.is_err()).expect("receiver exists");
+    });
+    assert!(release_all(TIMEOUT));
+    assert_eq!(was_busy.try_recv(), Ok(true));
 }
 
 /// Thread-locals are destroyed in reverse order of first use, so this destructor runs after

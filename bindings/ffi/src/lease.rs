@@ -107,7 +107,7 @@ impl Drop for Shared {
             let held = Arc::new(held);
             for lease in held.acquired().selection().leases() {
                 let held = Arc::clone(&held);
-                lease.on_lost(move |_| drop(held));
+                lease.on_lost_inline(move |_| drop(held));
             }
         }
     }
@@ -208,7 +208,7 @@ impl LeaseHandle {
     /// release.
     pub fn notify_lost(&self, queue: &CompletionQueue, id: u64) {
         let queue = queue.clone();
-        select!(self, it => it.on_lost(move |_| queue.push(id)));
+        select!(self, it => it.on_lost_inline(move |_| queue.push(id)));
     }
 
     /// Releases the locks, resigns the leadership, or leaves the barrier without waiting for the other

@@ -52,7 +52,7 @@ impl ReleasedLease {
         None
     }
 
-    pub(crate) fn on_lost(&self, _listener: impl FnOnce(LostReason)) {}
+    pub(crate) fn on_lost_inline(&self, _listener: impl FnOnce(LostReason)) {}
 
     pub(crate) fn touch(&self) {}
 

@@ -32,7 +32,7 @@ use crate::store::queue::rules::MAX_TOKEN_BLOCK;
 use crate::store::{LockMode, TokenSource};
 use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
-use crate::watchdog::LeaseState;
+use crate::watchdog::{Dispatch, LeaseState};
 use crate::{Error, ErrorKind, Lease, LostReason, Name, Result};
 
 /// The maximum number of holders per grant, enough to amortize the round trip. With empty critical
@@ -438,7 +438,7 @@ impl LeaderGuard {
         // No release follows a loss, so the loss itself must elect the next leader.
         let cohorts = Arc::downgrade(&self.cohorts);
         let name = self.name.clone();
-        lease_state.on_lost(None, move |_| {
+        lease_state.on_lost(Dispatch::Inline, None, move |_| {
             if let Some(cohorts) = cohorts.upgrade() {
                 cohorts.update(&name, |cohort| {
                     cohort.block.take_if(|block| block.id == id);

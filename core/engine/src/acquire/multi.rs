@@ -95,7 +95,7 @@ impl Attempt {
     }
 
     /// Tries each lock independently, without waiting.
-    pub(super) async fn try_each(&self, specs: &[LockSpec]) -> Result<Vec<Result<Option<Lease>>>> {
+    pub(crate) async fn try_each(&self, specs: &[LockSpec]) -> Result<Vec<Result<Option<Lease>>>> {
         reject_cohorts(specs)?;
         let env = &self.runtime.env;
         let mut budget =

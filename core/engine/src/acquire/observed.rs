@@ -51,6 +51,16 @@ impl Attempt {
         Ok(calls.iter().zip(results).map(|(call, result)| finish(call, result)).collect())
     }
 
+    /// Observes a call whose `result` comes from a background task, which must not run the tracer.
+    pub(crate) async fn observe_call(
+        &self,
+        spec: &LockSpec,
+        result: impl Future<Output = Result<Option<Lease>>>,
+    ) -> Result<Option<Lease>> {
+        let call = Call::begin(&self.monitor, &spec.name, spec.trace.clone());
+        finish(&call, result.await)
+    }
+
     fn begin_call(&self, spec: &mut LockSpec) -> Arc<Call> {
         let call = Call::begin(&self.monitor, &spec.name, spec.trace.clone());
         Arc::clone(spec.call.insert(Arc::new(call)))

@@ -27,7 +27,7 @@ use crate::runtime::run_unless;
 use crate::store::{LockMode, issued_token};
 use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
-use crate::watchdog::{LeaseState, Runtime};
+use crate::watchdog::{Dispatch, LeaseState, Runtime};
 use crate::{Error, LostReason, Name, Owner, Result};
 
 pub(crate) use closing::Closing;
@@ -167,8 +167,7 @@ impl Lease {
             usage.set_state(UsageState::Held);
             let usage = Arc::new(usage);
             let lost = Arc::clone(&usage);
-            let released = Arc::clone(&self.inner.released);
-            self.inner.state.on_lost(Some(released), move |_| lost.set_state(UsageState::Idle));
+            self.on_lost_inline(move |_| lost.set_state(UsageState::Idle));
             let _ = self.inner.usage.set(usage);
         }
         self
@@ -182,7 +181,7 @@ impl Lease {
         if self.inner.forked() {
             return Ok(self);
         }
-        let Inner { state, context, released, .. } = &*self.inner;
+        let Inner { state, context, .. } = &*self.inner;
         if !state.deliver(context.id()) {
             call.failed(&Error::closed());
             return Err(Error::closed());
@@ -195,7 +194,7 @@ impl Lease {
         let bytes = size_of::<Self>() + size_of::<LeaseState>();
         let hold = Arc::new(call.acquired(self.stored_token(), bytes));
         let _ = self.inner.hold.set(Arc::clone(&hold));
-        state.on_lost(Some(Arc::clone(released)), move |reason| hold.lost(reason));
+        self.on_lost_inline(move |reason| hold.lost(reason));
         Ok(self)
     }
 
@@ -356,13 +355,28 @@ impl Lease {
     /// Calls `listener` once when the lease is lost, or immediately if it is lost already. It is
     /// not called for a released lease.
     ///
-    /// The listener must not block. It runs on the watchdog thread, or on the thread that discovers
-    /// the loss.
+    /// The listener runs on a thread of its own, so it may block. Listeners run in no particular
+    /// order, up to 512 at a time. On a [test store](crate::testing::TestStore), they run within
+    /// the call that causes the loss, and must not block.
     pub fn on_lost(&self, listener: impl FnOnce(LostReason) + Send + 'static) {
+        self.add_listener(Dispatch::UserCode, listener);
+    }
+
+    /// Like [`on_lost`](Self::on_lost), on the watchdog's thread. It must not block or run user code.
+    #[doc(hidden)]
+    pub fn on_lost_inline(&self, listener: impl FnOnce(LostReason) + Send + 'static) {
+        self.add_listener(Dispatch::Inline, listener);
+    }
+
+    pub(crate) fn add_listener(
+        &self,
+        dispatch: Dispatch,
+        listener: impl FnOnce(LostReason) + Send + 'static,
+    ) {
         if self.inner.forked() {
             listener(LostReason::Forked);
         } else {
-            self.inner.state.on_lost(Some(Arc::clone(&self.inner.released)), listener);
+            self.inner.state.on_lost(dispatch, Some(Arc::clone(&self.inner.released)), listener);
         }
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::lease::{Scope, release_together};
 use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
+use crate::watchdog::Dispatch;
 use crate::{
     Busy, Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result,
 };
@@ -224,13 +225,22 @@ impl MultiLease {
         .await
     }
 
-    /// Calls `listener` once, when the first loss occurs. It must not block; see
-    /// [`Lease::on_lost`].
+    /// Calls `listener` once, when the first loss occurs. See [`Lease::on_lost`].
     pub fn on_lost(&self, listener: impl FnOnce(LostReason) + Send + 'static) {
+        self.add_listener(Dispatch::UserCode, listener);
+    }
+
+    /// See [`Lease::on_lost_inline`].
+    #[doc(hidden)]
+    pub fn on_lost_inline(&self, listener: impl FnOnce(LostReason) + Send + 'static) {
+        self.add_listener(Dispatch::Inline, listener);
+    }
+
+    fn add_listener(&self, dispatch: Dispatch, listener: impl FnOnce(LostReason) + Send + 'static) {
         let listener = Arc::new(Mutex::new(Some(listener)));
         for lease in &self.0 {
             let listener = Arc::clone(&listener);
-            lease.on_lost(move |reason| {
+            lease.add_listener(dispatch, move |reason| {
                 let taken = listener.lock().unwrap_or_else(PoisonError::into_inner).take();
                 if let Some(listener) = taken {
                     listener(reason);

@@ -101,7 +101,9 @@ impl Batcher {
         if spec.options.owner.is_some() || !spec.options.fair {
             return lock.try_acquire().await;
         }
-        Ok(self.inner.collect(spec).await?.ok_or(Busy))
+        let attempt = self.inner.client.attempt()?;
+        let result = self.inner.collect(spec.clone());
+        Ok(attempt.observe_call(&spec, result).await?.ok_or(Busy))
     }
 
     /// Acquires `lock`. If it is busy when the batch is sent, waits in the lock's queue as its
@@ -207,7 +209,7 @@ async fn send(attempt: Attempt, mut callers: Vec<Caller>) {
     }
     let (specs, senders): (Vec<_>, Vec<_>) =
         callers.into_iter().map(|caller| (caller.spec, caller.sender)).unzip();
-    match attempt.try_acquire_each(specs).await {
+    match attempt.try_each(&specs).await {
         Ok(responses) => {
             for (sender, response) in senders.into_iter().zip(responses) {
                 // If the caller is gone, the lease is dropped, which releases it.

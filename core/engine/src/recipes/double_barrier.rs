@@ -163,7 +163,7 @@ impl DoubleBarrier {
         // members do not have to wait for the permit to expire.
         let kv_client = guard.kv_client.clone();
         let member_id = guard.lease.stored_token();
-        guard.lease.on_lost({
+        guard.lease.on_lost_inline({
             let name = name.clone();
             move |reason| {
                 leave_in_background(
@@ -283,7 +283,7 @@ impl BarrierGuard {
             .await
             {
                 Some(Ok(())) => self.left.store(true, Ordering::Release),
-                Some(Err(error)) => log_leave_failure(name, &error),
+                Some(Err(error)) => log_leave_failure(&self.kv_client, name, error),
                 None => self.leave_in_background(),
             }
         }
@@ -440,14 +440,17 @@ fn leave_in_background(kv_client: KvClient, name: Name, member_id: u64, track_in
         track_in_flight.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
     env.spawn(Box::pin(async move {
         if let Err(error) = remove_member(&kv_client, &name, member_id).await {
-            log_leave_failure(&name, &error);
+            log_leave_failure(&kv_client, &name, error);
         }
         drop(in_flight);
     }));
 }
 
-fn log_leave_failure(name: &Name, error: &Error) {
-    tracing::debug!(%name, %error, "could not leave the barrier; members will notice at expiry");
+fn log_leave_failure(kv_client: &KvClient, name: &Name, error: Error) {
+    let name = name.clone();
+    kv_client.runtime.env.log_debug(move || {
+tracing::debug!(%name, %error, "could not leave the barrier; members will notice at expiry");
+});
 }
 
 /// Removes a member from the generation, even if that is full.

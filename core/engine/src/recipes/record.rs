@@ -144,7 +144,10 @@ pub(super) fn refresh_while_held(
                 let interval = (state.ttl() / 3).clamp(MIN_REFRESH_INTERVAL, MAX_REFRESH_INTERVAL);
                 env.sleep_until(env.now() + env.jitter(interval)).await;
                 if let Err(error) = kv_client.update(&name, &refresh).await {
-                    tracing::debug!(%name, %error, "could not refresh the record; retrying");
+                    let name = name.clone();
+                    env.log_debug(move || {
+                        tracing::debug!(%name, %error, "could not refresh the record; retrying");
+                    });
                 }
             }
         };

@@ -251,41 +251,47 @@ impl Lease {
         }
     }
 
-    /// Calls `listener` with each request to release this lease. The listener runs in leasehold's
-    /// I/O pool and must not block. Until the lease ends, this polls the store as
+    /// Calls `listener` with each request to release this lease. The listener runs on a thread of
+    /// its own, and may block. Until the lease ends, this polls the store as
     /// [`release_requests`](Self::release_requests) does.
-    pub fn on_release_requested(&self, mut listener: impl FnMut(ReleaseRequest) + Send + 'static) {
+    pub fn on_release_requested(&self, listener: impl FnMut(ReleaseRequest) + Send + 'static) {
         let Some(watcher) = self.release_request_watcher() else { return };
         watcher.state.set_listens();
         // Each listener receives every request, including those that other listeners have seen.
         let watcher = ReleaseRequestWatcher { seen: Arc::default(), ..watcher };
-        let env = self.runtime().env.clone();
-        let log = env.clone();
-        env.spawn(Box::pin(async move {
-            loop {
-                match watcher.next().await {
-                    Ok(Some(request)) => {
-                        // A listener that panics still receives the next request.
-                        if catch_unwind(AssertUnwindSafe(|| listener(request))).is_err() {
-                            let name = watcher.state.lease_ref().name.clone();
-                            log.log(move || {
-                                tracing::error!(%name, "a release request listener panicked");
-                            });
-                        }
-                    }
-                    Ok(None) => return,
-                    Err(error) => {
-                        let name = &watcher.state.lease_ref().name;
-                        tracing::warn!(%name, %error, "stopped watching for release requests");
-                        return;
-                    }
-                }
-            }
-        }));
+        self.runtime().env.spawn(Box::pin(watcher.notify(listener)));
     }
 }
 
 impl ReleaseRequestWatcher {
+    /// Calls `listener` with one request after another, until the lease ends.
+    async fn notify(self, mut listener: impl FnMut(ReleaseRequest) + Send + 'static) {
+        let env = &self.context.runtime.env;
+        loop {
+            let name = self.state.lease_ref().name.clone();
+            let request = match self.next().await {
+                Ok(Some(request)) => request,
+                Ok(None) => break,
+                Err(error) => {
+                    env.log(move || tracing::warn!(%name, %error, "stopped watching for release requests"));
+                    break;
+                }
+            };
+            let log = env.clone();
+            let call = env.spawn_user_code(async move {
+                // A listener that panics still receives the next request.
+                if catch_unwind(AssertUnwindSafe(|| listener(request))).is_err() {
+                    log.log(move || tracing::error!(%name, "a release request listener panicked"));
+                }
+                listener
+            });
+            let Ok(returned) = call.await else { return };
+            listener = returned;
+        }
+        // Its destructor is user code too.
+        env.spawn_user_code(async move { drop(listener) });
+    }
+
     async fn next(&self) -> Result<Option<ReleaseRequest>> {
         self.state.set_listens();
         let ended = self.state.ended(&self.released);

@@ -1,5 +1,5 @@
-//! The process-wide tokio runtimes: a pool for store traffic, and the watchdog thread, on which
-//! neither user code nor other requests can delay a renewal.
+//! The process-wide tokio runtimes: a pool for store traffic, the watchdog thread, on which no other
+//! request can delay a renewal, and the threads for user code, which may block.
 
 #![allow(clippy::disallowed_methods, reason = "the native implementation of spawning and sleeping")]
 
@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use crate::sys::{BootClock, BootTime, BoxFuture, Clock, Env, Executor, ForkSafeOnce, OsRandom};
+use crate::sys::{
+    BootClock, BootTime, BoxFuture, Clock, Env, Executor, ForkSafeOnce, OsRandom, sigpipe,
+};
 use crate::{Error, ErrorKind, Result};
 
 /// Tokio's clock does not advance during system suspend, so a long sleep checks the boot clock at
@@ -28,6 +30,8 @@ static SHARED: ForkSafeOnce<(Env, Arc<Threads>)> = ForkSafeOnce::new();
 struct Threads {
     io: Pool,
     watchdog: Pool,
+    /// Started on first use. User code runs on its blocking threads, and may use its reactor.
+    user_code: ForkSafeOnce<Pool>,
     log: OnceLock<SyncSender<BoxFuture<'static, ()>>>,
 }
 
@@ -39,9 +43,13 @@ struct Pool {
 }
 
 impl Pool {
-    fn start(name: &str, threads: usize) -> Result<Self> {
+    fn start(name: &str, threads: usize, on_thread_start: fn()) -> Result<Self> {
         let mut builder = Builder::new_multi_thread();
-        builder.worker_threads(threads).thread_name(name).enable_all();
+        builder
+            .worker_threads(threads)
+            .thread_name(name)
+            .on_thread_start(on_thread_start)
+            .enable_all();
         // Tokio panics if the operating system refuses a thread.
         let runtime = catch_unwind(AssertUnwindSafe(|| builder.build()))
             .unwrap_or_else(|_| Err(std::io::ErrorKind::WouldBlock.into()))
@@ -70,16 +78,24 @@ impl Executor for Threads {
         self.watchdog.handle.spawn(task);
     }
 
+    fn spawn_user_code(&self, task: BoxFuture<'static, ()>) {
+        let start = || Pool::start("leasehold-user", 1, sigpipe::unblock);
+        match self.user_code.get_or_try_init(start) {
+            Ok(pool) => drop(pool.handle.spawn_blocking(|| super::block_on(task))),
+            // The system refuses a thread, and a holder must still learn of its loss.
+            Err(_) => self.spawn(task),
+        }
+    }
+
     fn log(&self, line: BoxFuture<'static, ()>) {
         let _ = self.log.get_or_init(start_log_thread).try_send(line);
     }
 
     fn sleep_until(&self, until: BootTime) -> BoxFuture<'static, ()> {
-        // The watchdog uses its own timers, because the pool may be overloaded. A loss listener
-        // that blocks the watchdog thread cannot, because that thread drives them.
+        // The watchdog uses its own timers, because the pool may be overloaded.
         let on_watchdog =
             Handle::try_current().is_ok_and(|it| it.id() == self.watchdog.handle.id());
-        let (handle, max_sleep) = if on_watchdog && !super::block_on::is_blocking() {
+        let (handle, max_sleep) = if on_watchdog {
             (self.watchdog.handle.clone(), MAX_WATCHDOG_SLEEP)
         } else {
             (self.io.handle.clone(), MAX_IO_SLEEP)
@@ -110,9 +126,11 @@ fn start_log_thread() -> SyncSender<BoxFuture<'static, ()>> {
 fn shared() -> Result<Arc<(Env, Arc<Threads>)>> {
     SHARED.get_or_try_init(|| {
         let configured = std::env::var("LEASEHOLD_THREADS").ok().and_then(|it| it.parse().ok());
+        let io_threads = configured.unwrap_or(DEFAULT_IO_THREADS).clamp(1, 64);
         let threads = Arc::new(Threads {
-            io: Pool::start("leasehold-io", configured.unwrap_or(DEFAULT_IO_THREADS).clamp(1, 64))?,
-            watchdog: Pool::start("leasehold-renew", 1)?,
+            io: Pool::start("leasehold-io", io_threads, sigpipe::block)?,
+            watchdog: Pool::start("leasehold-renew", 1, sigpipe::block)?,
+            user_code: ForkSafeOnce::new(),
             log: OnceLock::new(),
         });
         let env = Env::new(Arc::new(BootClock), Arc::new(OsRandom), Arc::clone(&threads) as _);

@@ -238,6 +238,10 @@ pub fn record_if_reply<T>(env: &Env, result: &Result<T>) {
     }
 }
 
+fn log_retry(env: &Env, name: Name, error: Error) {
+    env.log_debug(move || tracing::debug!(%name, %error, "the store is unavailable; retrying"));
+}
+
 fn expired_in_outage(name: &Name) -> Error {
     let message = format!("the store was unavailable when the wait for {name} expired");
     Error::new(ErrorKind::StoreUnavailable, message)
@@ -301,7 +305,7 @@ impl Retry {
         if waits && seems_to_hang {
             availability.warn_once(name, &error);
         }
-        tracing::debug!(%name, %error, "the store is unavailable; retrying");
+        log_retry(env, name.clone(), error.clone());
         let latest =
             if waits { deadline } else { deadline.min(env.now() + STALE_CONNECTION_WINDOW) };
         env.sleep_until(latest.min(self.backoff.next(env))).await;

@@ -29,8 +29,8 @@ impl Credentials {
 
 /// Supplies the credentials of Redis or a SQL database, such as the tokens of a cloud identity.
 ///
-/// It is called for each new connection, on the shared runtime, and possibly concurrently. It must not
-/// block, and should cache credentials that are expensive to get. Open connections are not
+/// It is called for each new connection, possibly concurrently, on a thread of its own that has a
+/// tokio runtime. It should cache credentials that are expensive to get. Open connections are not
 /// authenticated again: if the server closes one, the next uses new credentials.
 ///
 /// ```

@@ -1,9 +1,13 @@
 //! The clock, random number generator and executor that a client uses.
 
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::sync::oneshot;
 
 use super::{AttemptId, BootTime, Clock, Executor, Rng, Timestamp};
 
@@ -108,6 +112,28 @@ impl Env {
     /// Runs `task` on the watchdog thread.
     pub fn spawn_watchdog(&self, task: super::BoxFuture<'static, ()>) {
         self.executor.spawn_watchdog(task);
+    }
+
+    /// Runs `task` through [`Executor::spawn_user_code`]. The receiver fails if it panics.
+    pub(crate) fn spawn_user_code<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (sender, result) = oneshot::channel();
+        self.executor.spawn_user_code(Box::pin(async move {
+            if let Ok(value) = AssertUnwindSafe(task).catch_unwind().await {
+                let _ = sender.send(value);
+            }
+        }));
+        result
+    }
+
+    /// Like [`log`](Self::log), for a message at the level `DEBUG`. Unless that is enabled, it takes no
+    /// place in the queue from a warning.
+    pub(crate) fn log_debug(&self, emit: impl FnOnce() + Send + 'static) {
+        if tracing::level_filters::LevelFilter::current() >= tracing::Level::DEBUG {
+            self.log(emit);
+        }
     }
 
     /// Runs `emit`, which writes a log message, through [`Executor::log`]. The application's logger

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::sys::{BootTime, Clock, Rng, Timestamp, boot};
+use crate::sys::{BootTime, Clock, Rng, Timestamp, boot, sigpipe};
 
 /// The system's boot clock, which includes the time for which the system was suspended.
 #[derive(Clone, Copy, Debug)]
@@ -31,13 +31,17 @@ impl Rng for OsRandom {
     }
 }
 
-/// Starts a named thread.
+/// Starts a named thread. It may start programs, and must not write to a connection.
 ///
 /// # Errors
 /// Fails if the operating system cannot create the thread.
 #[allow(clippy::disallowed_methods, reason = "the one place that starts threads")]
 pub fn thread(name: &str, body: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(body).map(drop)
+    let run = || {
+        sigpipe::unblock();
+        body();
+    };
+    std::thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
 }
 
 /// Returns an id for the current boot of this machine. Boot times are comparable only within one

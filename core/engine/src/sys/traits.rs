@@ -1,6 +1,8 @@
 //! The services that the core gets by injection instead of from globals: time, randomness and
 //! spawning.
 
+use futures_util::FutureExt;
+
 use super::{BootTime, BoxFuture, Timestamp};
 
 /// Reads the clocks.
@@ -27,6 +29,14 @@ pub trait Executor: Send + Sync {
 
     /// Runs `task` where user code, store traffic and other tasks can't delay it.
     fn spawn_watchdog(&self, task: BoxFuture<'static, ()>);
+
+    /// Runs `task`, which calls user code, where it can block without delaying any other task. The
+    /// default is for an executor without threads, and starts it at once.
+    fn spawn_user_code(&self, mut task: BoxFuture<'static, ()>) {
+        if task.as_mut().now_or_never().is_none() {
+            self.spawn(task);
+        }
+    }
 
     /// Runs `line`, which writes to the application's log, where it can block or panic without
     /// affecting other tasks. The executor may drop it instead.

@@ -21,6 +21,8 @@ pub(crate) fn shared_runtime() -> Result<Arc<Runtime>> {
 ///
 /// It cancels all waits, reports each lease to its holder as lost (`shutdown`), and blocks for at
 /// most `timeout`. Returns whether it finished in that time. Locks can be acquired again afterwards.
+///
+/// A lock is freed once its [listeners](crate::Lease::on_lost) have returned, or after half of `timeout`.
 pub fn release_all(timeout: Duration) -> bool {
     SHARED.get().is_none_or(|runtime| block_on(runtime.release_all(timeout)))
 }

@@ -8,8 +8,20 @@ use smallvec::SmallVec;
 
 use super::LeaseState;
 use crate::LostReason;
+use crate::runtime::timeout_at;
+use crate::sys::BootTime;
+
+/// Where a listener runs.
+#[derive(Clone, Copy)]
+pub(crate) enum Dispatch {
+    /// On the thread that finds the loss, which is usually the watchdog's.
+    Inline,
+    /// On a thread of its own, because it may block.
+    UserCode,
+}
 
 pub(super) struct Listener {
+    dispatch: Dispatch,
     callback: Box<dyn FnOnce(LostReason) + Send>,
     /// The `released` flag of the handle that registered it, or `None` if it is not tied to a
     /// handle.
@@ -27,10 +39,11 @@ impl LeaseState {
     /// skipped if `released` is set by then.
     pub(crate) fn on_lost(
         &self,
+        dispatch: Dispatch,
         released: Option<Arc<AtomicBool>>,
         callback: impl FnOnce(LostReason) + Send + 'static,
     ) {
-        let listener = Listener { callback: Box::new(callback), released };
+        let listener = Listener { dispatch, callback: Box::new(callback), released };
         if listener.is_released() {
             return;
         }
@@ -52,12 +65,31 @@ impl LeaseState {
     pub(super) fn report_loss(&self) {
         let Some(reason) = self.recorded_loss() else { return };
         let listeners = std::mem::take(&mut self.details().listeners);
-        for Listener { callback, .. } in listeners.into_iter().filter(|it| !it.is_released()) {
+        for listener in listeners.into_iter().filter(|listener| !listener.is_released()) {
+            let Listener { dispatch, callback, .. } = listener;
+            let name = self.lease_ref().name.clone();
+            let env = self.env.clone();
             // A panic must not stop the watchdog or skip the remaining listeners.
-            if catch_unwind(AssertUnwindSafe(|| callback(reason))).is_err() {
-                let name = self.lease_ref().name.clone();
-                self.env.log(move || tracing::error!(%name, "an on_lost listener panicked"));
+            let call = move || {
+                if catch_unwind(AssertUnwindSafe(|| callback(reason))).is_err() {
+                    env.log(move || tracing::error!(%name, "an on_lost listener panicked"));
+                }
+            };
+            match dispatch {
+                Dispatch::Inline => call(),
+                Dispatch::UserCode => {
+                    let returned = self.env.spawn_user_code(async move { call() });
+                    self.details().running_listeners.push(returned);
+                }
             }
+        }
+    }
+
+    /// Waits until the listeners that were told of the loss have returned, at most until `deadline`.
+    pub(super) async fn await_listeners(&self, deadline: BootTime) {
+        let running = std::mem::take(&mut self.details().running_listeners);
+        for returned in running {
+            timeout_at(&self.env, deadline, returned).await;
         }
     }
 

@@ -24,6 +24,7 @@ pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]
 pub use global::{flush_log, release_all, shutdown, stop_renewing};
 pub(crate) use holder::{Callback, OnClose};
+pub(crate) use listeners::Dispatch;
 pub(crate) use min_hold::release_or_keep;
 pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};
 pub use runtime::Runtime;

@@ -302,7 +302,10 @@ impl Watchdog {
                     }
                     next_renewal.1.min(now + delay)
                 }
-                Some(RenewResponse::Lost(_)) => continue,
+                Some(RenewResponse::Lost(reason)) => {
+                    self.lost_in_store(lease, *reason);
+                    continue;
+                }
                 Some(RenewResponse::Failed) | None => {
                     lease.renewal_failed();
                     lease.report_renewal(false);
@@ -316,12 +319,6 @@ impl Watchdog {
                 // The renewal may have extended a lease that its holder has given up.
                 self.lose(lease, lease.expiry_reason());
                 self.release_in_background(lease);
-            }
-        }
-        // Last, because a loss listener may be slow.
-        for (lease, response) in leases.iter().zip(responses) {
-            if let RenewResponse::Lost(reason) = response {
-                self.lost_in_store(lease, *reason);
             }
         }
     }

@@ -5,9 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use super::AttemptTracker;
+use futures_util::future::join_all;
+
 use super::reaper::Reaper;
 use super::renew::Watchdog;
+use super::{AttemptTracker, LeaseState};
 use crate::LostReason;
 use crate::store::Store;
 use crate::sys::{Env, lock};
@@ -82,13 +84,18 @@ impl Runtime {
         for client in clients {
             client.cancel_all(permanent);
         }
-        for lease in self.watchdog.leases(|lease| !lease.expires_at_exit()) {
+        // A listener that blocks must leave time for its lease's release.
+        let listeners_deadline = deadline.before(timeout / 2);
+        let end_lease = |lease: Arc<LeaseState>| async move {
             // A closed client waits for this loss, and must then find the release in flight.
             let _in_flight = self.reaper.track_in_flight(lease.store());
             // The holder must learn of the loss before the next one can be granted the lock.
             self.watchdog.lose(&lease, LostReason::Shutdown);
+            lease.await_listeners(listeners_deadline).await;
             self.watchdog.release_in_background(&lease);
-        }
+        };
+        let leases = self.watchdog.leases(|lease| !lease.expires_at_exit());
+        join_all(leases.into_iter().map(end_lease)).await;
         let is_idle = self.reaper.idle(None, deadline).await;
         self.skip_wait_at_exit(!is_idle);
         is_idle

@@ -7,6 +7,8 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use tokio::sync::oneshot;
+
 use super::holder::Holder;
 use super::listeners::Listener;
 use super::validity::Validity;
@@ -54,6 +56,8 @@ pub(super) struct Details {
     monitor: Option<Arc<Monitor>>,
     pub(super) holder: Holder,
     pub(super) listeners: Vec<Listener>,
+    /// Each completes when a listener has returned on its own thread.
+    pub(super) running_listeners: Vec<oneshot::Receiver<()>>,
 }
 
 impl Deref for LeaseState {
@@ -90,6 +94,7 @@ impl LeaseState {
             monitor: None,
             holder: Holder::new(options.max_hold),
             listeners: Vec::new(),
+            running_listeners: Vec::new(),
         };
         Self {
             id,

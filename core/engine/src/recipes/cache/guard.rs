@@ -252,7 +252,10 @@ impl Drop for CacheGuard {
             let slot = self.slot.clone();
             self.slot.kv.runtime.env.spawn(Box::pin(async move {
                 if let Err(error) = slot.invalidate().await {
-                    tracing::debug!(name = %slot.name, %error, "could not invalidate the key");
+                    let name = slot.name;
+                    slot.kv.runtime.env.log_debug(move || {
+                        tracing::debug!(%name, %error, "could not invalidate the key");
+                    });
                 }
             }));
         }

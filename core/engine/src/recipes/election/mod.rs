@@ -220,7 +220,7 @@ impl Campaign {
         // have to wait for the lease to expire.
         let callback_client = kv_client.clone();
         let fencing_token = lease.stored_token();
-        lease.on_lost(move |reason| {
+        lease.on_lost_inline(move |reason| {
             drop(spawn_mark_resigned(
                 callback_client,
                 name,
@@ -394,7 +394,10 @@ async fn mark_resigned(kv_client: &KvClient, name: &Name, fencing_token: u64) {
         }
     });
     if let Err(error) = update.await {
-        tracing::debug!(%name, %error, "could not record resignation; observers wait for expiry");
+        let name = name.clone();
+        kv_client.runtime.env.log_debug(move || {
+tracing::debug!(%name, %error, "could not record resignation; observers wait for expiry");
+});
     }
 }
 

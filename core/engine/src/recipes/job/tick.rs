@@ -60,7 +60,7 @@ impl Tick {
         let reporter = Reporter { kv_client, name, key, scheduled_at, is_counted: Arc::default() };
         let on_loss = reporter.clone();
         // A run that is stuck cannot report its own timeout.
-        lease.on_lost(move |reason| {
+        lease.on_lost_inline(move |reason| {
             if reason == LostReason::MaxHold {
                 let env = on_loss.kv_client.runtime.env.clone();
                 env.spawn(Box::pin(async move { on_loss.write(JobStatus::TimedOut, None).await }));
@@ -167,7 +167,12 @@ impl Reporter {
             JobStatus::Succeeded => tracing::info!(%name, "the job succeeded"),
             // The caller logs it, because it has the error and its stack trace.
             JobStatus::Failed => {}
-            _ => tracing::warn!(%name, status = %status.code(), "the job's run did not finish"),
+            _ => {
+                let name = name.clone();
+                kv_client.runtime.env.log(move || {
+                    tracing::warn!(%name, status = %status.code(), "the job's run did not finish");
+                });
+            }
         }
     }
 
@@ -192,7 +197,10 @@ impl Reporter {
             }
         });
         if let Err(error) = update.await {
-            tracing::warn!(%name, %error, ?status, "could not record the outcome of the job's run");
+            let name = name.clone();
+            kv_client.runtime.env.log(move || {
+tracing::warn!(%name, %error, ?status, "could not record the outcome of the job's run");
+});
         }
     }
 }

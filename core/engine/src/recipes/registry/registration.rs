@@ -140,7 +140,9 @@ impl Registration {
             metadata: Mutex::new(Some(Metadata::new())),
         });
         let on_lost = Arc::clone(&publisher);
-        lease.on_lost(move |reason| drop(on_lost.spawn_remove(reason == LostReason::Shutdown)));
+        lease.on_lost_inline(move |reason| {
+            drop(on_lost.spawn_remove(reason == LostReason::Shutdown))
+        });
         Self { lease, publisher }
     }
 
@@ -254,7 +256,10 @@ impl Publisher {
         runtime.env.spawn(Box::pin(async move {
             let Self { kv_client, service, .. } = &*publisher;
             if let Err(error) = kv_client.update(service, |it| publisher.remove(it)).await {
-                tracing::debug!(%service, %error, "could not deregister; watchers wait for expiry");
+                let service = service.clone();
+                kv_client.runtime.env.log_debug(move || {
+tracing::debug!(%service, %error, "could not deregister; watchers wait for expiry");
+});
             }
             let _ = done.send(());
             drop(in_flight);

@@ -4,3 +4,4 @@ pub(crate) mod boot;
 pub(crate) mod exit;
 pub mod fork;
 pub(crate) mod home;
+pub(crate) mod sigpipe;

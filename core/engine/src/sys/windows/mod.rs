@@ -3,3 +3,4 @@
 pub(crate) mod boot;
 pub(crate) mod exit;
 pub(crate) mod home;
+pub(crate) mod sigpipe;

@@ -1,0 +1,5 @@
+//! Windows has no SIGPIPE.
+
+pub(crate) fn block() {}
+
+pub(crate) fn unblock() {}
