@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use leasehold::raw::sys::Directory;
 use serde_json::{Value, json};
 
 use super::error::ApiResult;
@@ -38,7 +39,7 @@ fn read_tail(path: &Path) -> io::Result<Vec<u8>> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let mut file = File::open(path)?;
+    let mut file = Directory::open_file(path, File::options().read(true))?;
     let mut tail = Vec::new();
     file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(MAX_BYTES)))?;
     file.take(MAX_BYTES).read_to_end(&mut tail)?;

@@ -81,9 +81,11 @@ pub mod runtime {
     pub use crate::runtime::{io_handle, spawn_here};
 }
 
-/// The services of the operating system that need care across a `fork`.
+/// The services of the operating system that need care across a `fork`, or on a shared host.
 pub mod sys {
+    #[cfg(all(feature = "native", unix))]
+    pub use crate::sys::ownership;
     pub use crate::sys::{ForkSafeOnce, fork, lock, wall_time};
     #[cfg(feature = "native")]
-    pub use crate::sys::{OsRandom, boot_id, thread};
+    pub use crate::sys::{OsRandom, boot_id, directory::Directory, thread};
 }

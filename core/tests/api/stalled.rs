@@ -214,7 +214,8 @@ fn stale_socket_with_long_path_is_removed() {
     use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
     let fixture = SqliteFixture::with_paths(|dir| [long_path(dir), long_path(dir)]);
     let sockets = long_path(fixture.dir.path()).with_file_name("locks.db-wake");
-    let (bound, dead) = (fixture.dir.path().join("dead"), sockets.join("dead"));
+    let bound = fixture.dir.path().join("dead");
+    let dead = sockets.join("000000000000dead");
     drop(UnixDatagram::bind(&bound).expect("socket is created"));
     std::fs::create_dir(&sockets).expect("temp dir is created");
     std::fs::rename(bound, &dead).expect("moved");

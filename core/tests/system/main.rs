@@ -11,6 +11,7 @@ mod disk;
 mod fencing_sql;
 mod interop;
 mod leaks;
+mod shared_host;
 
 use std::process::ExitCode;
 
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
         #[cfg(all(feature = "postgres", feature = "mysql"))]
         fencing_sql::tests(),
         disk::tests(),
+        shared_host::tests(),
         clock::tests(),
     ];
     let code = suite::run(THREADS, suites.into_iter().flatten());

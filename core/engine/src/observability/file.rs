@@ -10,12 +10,13 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::{AuditEvent, AuditSink};
+use crate::sys::directory::Directory;
 use crate::{Error, ErrorKind, Result};
 
 /// Appends each event to a file as one line of JSON, and syncs the file before returning.
 ///
 /// Multiple processes on one host can share the file. If it does not exist, it is created with mode
-/// 0600.
+/// 0600. On Unix, a path that leads through another user's link is rejected.
 #[derive(Clone, Debug)]
 pub struct AuditFile {
     path: PathBuf,
@@ -48,7 +49,7 @@ impl AuditFile {
     }
 
     fn open_for_append(&self) -> Result<File> {
-        let file = private_options().append(true).create(true).open(&self.path);
+        let file = Directory::open_file(&self.path, private_options().append(true).create(true));
         file.map_err(|cause| self.io_error("open", cause))
     }
 
@@ -73,7 +74,8 @@ impl AuditFile {
         let end = file.stream_position().unwrap_or_default();
         let Some(before) = end.checked_sub(length as u64 + 1) else { return false };
         let mut last = [b'\n'];
-        let read = File::open(&self.path).and_then(|mut file| {
+        let opened = Directory::open_file(&self.path, File::options().read(true));
+        let read = opened.and_then(|mut file| {
             file.seek(SeekFrom::Start(before))?;
             file.read(&mut last)
         });

@@ -9,12 +9,10 @@
 //! the lock's holder, and adopts the stored id.
 
 use std::fs;
-use std::io::ErrorKind as Io;
-use std::path::Path;
 
-use leasehold_engine::Result;
+use leasehold_engine::{Error, Result};
 
-use super::file::{db_error, open_side_file, resolve_symlink, with_suffix};
+use super::file::{Location, db_error};
 use crate::sys::lock_file::LockFile;
 
 /// One client's shared lock on the boot file. It is kept while the connection is closed for a fork.
@@ -22,11 +20,9 @@ pub(super) struct BootLock(LockFile);
 
 impl BootLock {
     /// Locks the file of the boot `id`. The caller must hold the writer lock and block forks.
-    pub(super) fn join(path: &Path, id: &str) -> Result<Self> {
-        let file = open_side_file(path, &suffix(id))?;
-        file.lock_shared().map_err(|cause| {
-            db_error(path, "cannot be opened: locking its boot file failed").with_source(cause)
-        })?;
+    pub(super) fn join(location: &Location<'_>, id: &str) -> Result<Self> {
+        let file = location.open_lock_file(&suffix(id))?;
+        file.lock_shared().map_err(|cause| cannot_lock(location, cause))?;
         Ok(Self(file))
     }
 
@@ -37,23 +33,26 @@ impl BootLock {
 
     /// Returns whether any client has locked the file of the boot `id`, and deletes the file if
     /// not. The caller must hold the writer lock and block forks.
-    pub(super) fn is_in_use(path: &Path, id: &str) -> Result<bool> {
-        let boot_file = with_suffix(&resolve_symlink(path), &suffix(id));
-        let in_use = match LockFile::is_locked(&boot_file) {
-            // Other errors must not be treated as "unused", which would delete live leases.
-            Err(cause) if cause.kind() == Io::NotFound => return Ok(false),
-            result => result.map_err(|cause| {
-                db_error(path, "cannot be opened: its boot file is unreadable").with_source(cause)
-            })?,
-        };
-        if !in_use {
+    pub(super) fn is_in_use(location: &Location<'_>, id: &str) -> Result<bool> {
+        let file = location.open_lock_file(&suffix(id))?;
+        // An error must not be treated as "unused", which would delete live leases.
+        let in_use = !file.try_lock().map_err(|cause| cannot_lock(location, cause))?;
+        // Windows cannot delete an open file.
+        drop(file);
+        let path = location.file(&suffix(id));
+        if !in_use && fs::metadata(&path).is_ok_and(|found| found.len() == 0) {
             // The file belongs to an earlier boot, or its clients have all exited.
-            let _ = fs::remove_file(boot_file);
+            let _ = fs::remove_file(path);
         }
         Ok(in_use)
     }
 }
 
+fn cannot_lock(location: &Location<'_>, cause: std::io::Error) -> Error {
+    db_error(location.path, "cannot be opened: locking its boot file failed").with_source(cause)
+}
+
+/// The id may come from another user's database, and must not lead out of the directory.
 fn suffix(id: &str) -> String {
-    format!("-boot-{id}")
+    format!("-boot-{}", id.replace(std::path::is_separator, "_"))
 }

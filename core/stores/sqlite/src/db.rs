@@ -11,23 +11,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError, Weak};
 use std::time::Duration;
 
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
-use leasehold_engine::raw::sys::{boot_id, fork};
+use leasehold_engine::raw::sys::{Directory, boot_id, fork};
 use leasehold_engine::raw::{BootTime, Clock, Timestamp};
 use leasehold_engine::{Error, Result};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 
 use super::boot_id::BootLock;
-use super::file::{db_error, open_side_file, prepare_path, resolve_symlink, with_suffix};
+use super::file::{Location, db_error};
 use super::schema::{
     STALE_ROW_RETENTION_NS, check_application, configure, init_schema, is_full, sweep,
     to_store_error,
 };
 use super::table::{SqlError, SqliteTransaction};
 use super::wal_index::WalIndex;
-use crate::sys::file;
 use crate::sys::file::FileId;
 use crate::sys::lock_file::LockFile;
+use crate::sys::{connection, file};
 
 /// How many times to try the `flock` before blocking or deferring to the worker thread. A
 /// transaction takes about 30 µs, which is less than switching to that thread and back.
@@ -43,6 +43,8 @@ pub(super) struct Db {
     boot: Mutex<Option<BootLock>>,
     /// Whether the file was ever opened.
     was_open: AtomicBool,
+    /// Whether the open file is another user's, in a place such as `/tmp`.
+    may_be_planted: AtomicBool,
     /// Set while `open` is locked.
     closed: AtomicBool,
 }
@@ -55,6 +57,8 @@ struct OpenDb {
     // Declared first, so that it is dropped before the connection.
     index: Arc<WalIndex>,
     connection: Connection,
+    // Dropped after the connection, whose paths may lead through it.
+    _directory: Arc<Directory>,
     /// Used to detect that the database file was deleted or replaced.
     file_id: FileId,
     /// When to next delete stale rows.
@@ -102,6 +106,7 @@ impl Db {
             open: ConnectionSlot::default(),
             boot: Mutex::default(),
             was_open: AtomicBool::new(false),
+            may_be_planted: AtomicBool::new(false),
             closed: AtomicBool::new(false),
         });
         let _fork_blocker = fork::block_fork();
@@ -128,6 +133,17 @@ impl Db {
     /// be another user, such as root, whose files would lock the real users out.
     pub(super) fn is_missing(&self) -> bool {
         fs::metadata(&self.path).is_err_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
+    }
+
+    /// Root may inspect a database that another user may have planted, but must not rely on its locks.
+    /// The caller must be in a transaction.
+    pub(super) fn check_not_planted(&self) -> Result<()> {
+        if !self.may_be_planted.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let problem = "belongs to another user, and any user could have created it: acquire its \
+                       locks as its owner, or choose another path";
+        Err(db_error(&self.path, problem))
     }
 
     /// Waits for the current transaction and closes the connection. Later requests fail.
@@ -198,8 +214,7 @@ impl Db {
                 none => {
                     let _fork_blocker = fork::block_fork();
                     let _open = self.lock_unless_closed()?;
-                    prepare_path(&self.path)?;
-                    none.insert(open_side_file(&self.path, "-flock")?)
+                    none.insert(Location::prepare(&self.path)?.open_lock_file("-flock")?)
                 }
             };
             let is_locked = spin_then_lock(file_lock, wait.is_allowed()).map_err(|cause| {
@@ -287,14 +302,14 @@ impl Db {
     }
 
     fn connect(&self, busy_timeout: Duration) -> Result<OpenDb, SqlError> {
-        prepare_path(&self.path)?;
-        let (file_id, is_empty) =
-            create_if_missing(&resolve_symlink(&self.path)).map_err(|cause| {
-                let read_only = cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem
-                    || fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly());
-                let problem = if read_only { "is read-only" } else { "cannot be opened" };
-                db_error(&self.path, problem).with_source(cause)
-            })?;
+        let location = Location::prepare(&self.path)?;
+        location.check_sqlite_files()?;
+        let (file_id, is_empty) = create_if_missing(&location.file("")).map_err(|cause| {
+            let read_only = cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem
+                || fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly());
+            let problem = if read_only { "is read-only" } else { "cannot be opened" };
+            db_error(&self.path, problem).with_source(cause)
+        })?;
         let boot = boot_id().map_err(|cause| {
             Error::new(leasehold_engine::ErrorKind::StoreFailed, "cannot read the system's boot id")
                 .with_source(cause)
@@ -303,7 +318,7 @@ impl Db {
             // An index next to an empty database is left over from a deleted one, and may still be
             // open elsewhere. SQLite would follow it into the wrong WAL. A database whose WAL is in
             // use is never empty.
-            let _ = fs::remove_file(with_suffix(&resolve_symlink(&self.path), "-shm"));
+            let _ = fs::remove_file(location.file("-shm"));
         }
         if WalIndex::find(file_id).is_some_and(|index| index.is_deleted()) {
             // Other clients in this process have the deleted index open, and SQLite would share it
@@ -311,21 +326,26 @@ impl Db {
             close_matching(|open| open.file_id == file_id);
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let connection = Connection::open_with_flags(resolve_symlink(&self.path), flags)?;
+        let (directory, connection) = connection::open(&location.directory, &location.name, flags)?;
         connection.busy_timeout(busy_timeout)?;
         configure(&connection)?;
         // Check this first, because changing the journal mode modifies the file.
         check_application(&connection, &self.path)?;
         enable_wal(&connection, &self.path)?;
         // The index is only certain to exist in a transaction. It must be checked before any write.
-        let index = in_transaction(&connection, |_| Ok(WalIndex::of(&self.path, file_id)))?;
+        let index = in_transaction(&connection, |_| Ok(WalIndex::of(&location, file_id)))?;
         let sweep_at = BootTime::default();
-        let open = OpenDb { index, connection, file_id, sweep_at };
+        let open = OpenDb { index, connection, _directory: directory, file_id, sweep_at };
+        // In a directory such as /tmp, another user may have created a file since the first check.
+        let current = Location::prepare(&self.path)?;
+        current.check_sqlite_files()?;
+        let may_be_planted = location.owner.may_be_planted() || current.owner.may_be_planted();
+        self.may_be_planted.store(may_be_planted, Ordering::Release);
         open.index.check(&self.path)?;
         let boot = in_transaction(&open.connection, |connection| {
-            init_schema(connection, &self.path, boot, self.clock.now())
+            init_schema(connection, &location, boot, self.clock.now())
         })?;
-        *lock(&self.boot) = Some(BootLock::join(&self.path, &boot)?);
+        *lock(&self.boot) = Some(BootLock::join(&location, &boot)?);
         Ok(open)
     }
 }

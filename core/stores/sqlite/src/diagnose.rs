@@ -4,11 +4,15 @@ use std::path::Path;
 
 use leasehold_engine::{Finding, Result, Severity};
 
-use super::file::{reject_network_fs, resolve_symlink};
+use super::file::{Location, cannot_open, reject_network_fs};
 
 /// Reports whether the database could be created, without creating it or its directory.
 pub(super) fn check_missing_file(path: &Path) -> Result<Finding> {
-    let resolved = resolve_symlink(path);
+    let resolved = match Location::find(path) {
+        Ok(location) => location.public_path(""),
+        Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => path.to_owned(),
+        Err(cause) => return Err(cannot_open(path, &cause)),
+    };
     let dir = resolved.ancestors().find(|dir| dir.is_dir()).unwrap_or_else(|| Path::new("."));
     reject_network_fs(path, dir)?;
     let (severity, consequence, fix) = match crate::sys::file::check_writable(dir) {

@@ -5,20 +5,19 @@
 //! exited, and the lock is handed off again immediately. If one is dropped because the receiver's
 //! buffer is full, the waiter finds its grant at its next heartbeat.
 
-use std::fs;
-use std::io::ErrorKind as Io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError, Weak};
 use std::time::Duration;
+use std::{fs, io};
 
 use leasehold_engine::raw::queue::rules::HandOff;
 use leasehold_engine::raw::queue::{BackendListener, HandOffNotice};
+use leasehold_engine::raw::sys::Directory;
 use leasehold_engine::raw::{AttemptId, BootTime, Env};
 use leasehold_engine::{Name, Result};
 
-use super::file::{db_error, prepare_path, resolve_symlink, with_suffix};
-use crate::sys::datagram::{Receiver, Sender};
-use crate::sys::{datagram, file};
+use super::file::Location;
+use crate::sys::datagram::{self, Receiver, Sender};
 
 /// The first byte of a hand-off message. The attempt id, the fencing token, and 1 for a
 /// provisional lease follow.
@@ -49,21 +48,22 @@ struct State {
 
 /// This client's socket.
 struct BoundSocket {
-    path: PathBuf,
+    directory: Directory,
+    name: String,
     task: tokio::task::AbortHandle,
     /// When to next check that the socket file exists.
     next_check: BootTime,
 }
 
 impl BoundSocket {
-    /// Returns whether the socket file was deleted or is no longer in `dir`, where other clients
+    /// Returns whether the socket file was deleted or is no longer where the other clients of `database`
     /// expect it. The check runs at most once per [`SOCKET_CHECK_INTERVAL`].
-    fn is_unreachable(&mut self, dir: &Path, now: BootTime) -> bool {
+    fn is_unreachable(&mut self, database: &Path, now: BootTime) -> bool {
         if now < self.next_check {
             return false;
         }
         self.next_check = now + SOCKET_CHECK_INTERVAL;
-        !self.path.starts_with(dir) || !self.path.exists()
+        !socket_directory(database).is_ok_and(|directory| directory.join(&self.name).exists())
     }
 }
 
@@ -85,12 +85,8 @@ impl Notifier {
     pub(super) fn close(&self) {
         if let Some(bound) = self.state().bound.take() {
             bound.task.abort();
-            let _ = fs::remove_file(bound.path);
+            let _ = fs::remove_file(bound.directory.join(bound.name));
         }
-    }
-
-    fn socket_dir(&self) -> PathBuf {
-        with_suffix(&resolve_symlink(&self.database), "-wake")
     }
 
     /// Returns this client's channel, which is stored with its waiters and watches. The socket is
@@ -100,37 +96,27 @@ impl Notifier {
     /// [`StoreFailed`](leasehold_engine::ErrorKind::StoreFailed) if the socket cannot be created.
     pub(super) fn channel(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
         let mut state = self.state();
-        let dir = self.socket_dir();
         let now = self.env.now();
-        if let Some(stale) = state.bound.take_if(|bound| bound.is_unreachable(&dir, now)) {
+        if let Some(stale) = state.bound.take_if(|bound| bound.is_unreachable(&self.database, now))
+        {
             stale.task.abort();
         }
         let channel = *state.channel.get_or_insert_with(|| random_channel(&self.env));
         if state.bound.is_some() {
             return Ok(channel);
         }
-        let failed = |cause: std::io::Error| {
-            let problem = format!(
-                "cannot notify waiters: its socket directory {} is unusable",
-                dir.display()
-            );
-            db_error(&self.database, &problem).with_source(cause)
-        };
-        prepare_path(&self.database)?;
-        match file::private_directories().create(&dir) {
-            Err(cause) if cause.kind() == Io::AlreadyExists => {}
-            result => {
-                result.map_err(failed)?;
-                file::chown_directory_like(&self.database, &dir);
-            }
-        }
-        let path = dir.join(file_name(channel));
+        let location = Location::prepare(&self.database)?;
+        let failed = |cause| location.unusable_sockets(cause);
+        let directory = location.ensure_sockets().map_err(failed)?;
+        datagram::remove_stale(&directory, is_file_name);
+        let name = file_name(channel);
         let runtime = leasehold_engine::raw::runtime::io_handle()?;
         let _context = runtime.enter();
-        let receiver = Receiver::bind(&path).map_err(failed)?;
+        let receiver = Receiver::bind(&directory, &name).map_err(failed)?;
         #[allow(clippy::disallowed_methods, reason = "the task must run on the socket's runtime")]
         let task = runtime.spawn(listen(receiver, Weak::clone(listener))).abort_handle();
-        state.bound = Some(BoundSocket { path, task, next_check: now + SOCKET_CHECK_INTERVAL });
+        let next_check = now + SOCKET_CHECK_INTERVAL;
+        state.bound = Some(BoundSocket { directory, name, task, next_check });
         Ok(channel)
     }
 
@@ -147,7 +133,8 @@ impl Notifier {
 
     /// Returns whether a process has the socket of `channel` open.
     pub(super) fn is_reachable(&self, channel: u64) -> bool {
-        datagram::is_open(&self.socket_dir().join(file_name(channel)))
+        socket_directory(&self.database)
+            .is_ok_and(|directory| datagram::is_open(&directory, &file_name(channel)))
     }
 
     /// Sends `hand_off` to its waiter's client.
@@ -168,8 +155,11 @@ impl Notifier {
     }
 
     fn send(&self, channel: u64, message: &[u8]) -> SendResult {
-        let path = self.socket_dir().join(file_name(channel));
-        if self.state().sender.send(&path, message) { SendResult::Sent } else { SendResult::Dead }
+        let may_be_alive = match socket_directory(&self.database) {
+            Ok(directory) => self.state().sender.send(&directory, &file_name(channel), message),
+            Err(cause) => cause.kind() != io::ErrorKind::NotFound,
+        };
+        if may_be_alive { SendResult::Sent } else { SendResult::Dead }
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
@@ -191,6 +181,15 @@ fn random_channel(env: &Env) -> u64 {
 
 fn file_name(channel: u64) -> String {
     format!("{channel:016x}")
+}
+
+fn is_file_name(name: &str) -> bool {
+    u64::from_str_radix(name, 16).is_ok_and(|channel| file_name(channel) == name)
+}
+
+/// The directory is not cached, because it may be deleted and created again.
+fn socket_directory(database: &Path) -> io::Result<Directory> {
+    Location::find(database)?.sockets()
 }
 
 async fn listen(receiver: Receiver, listener: Weak<dyn BackendListener>) {

@@ -10,7 +10,7 @@ use rusqlite::{Connection, OptionalExtension};
 
 use super::boot_id::BootLock;
 use super::columns::to_sql_time;
-use super::file::db_error;
+use super::file::{Location, db_error};
 use super::table::SqlError;
 
 /// The `application_id` that identifies a leasehold database: "lsho" in ASCII.
@@ -134,10 +134,11 @@ pub(super) fn check_application(connection: &Connection, path: &Path) -> Result<
 /// Returns the boot id that the database uses. This is `boot`, unless live clients use another one.
 pub(super) fn init_schema(
     connection: &Connection,
-    path: &Path,
+    location: &Location<'_>,
     boot: &str,
     now: BootTime,
 ) -> Result<String, SqlError> {
+    let path = location.path;
     let format: i32 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
     if !check_application(connection, path)? {
         connection.execute_batch(TABLES)?;
@@ -153,7 +154,7 @@ pub(super) fn init_schema(
     let stored: Option<String> =
         connection.query_row("SELECT boot FROM meta", [], |row| row.get(0)).optional()?;
     let boot = match &stored {
-        Some(stored) if stored != boot && BootLock::is_in_use(path, stored)? => stored.as_str(),
+        Some(stored) if stored != boot && BootLock::is_in_use(location, stored)? => stored.as_str(),
         _ => boot,
     };
     match &stored {
@@ -236,10 +237,13 @@ mod tests {
 
     #[test]
     fn sweep_deletes_stale_rows() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("locks.db");
+        let location = Location::find(&path).unwrap();
         let connection = Connection::open_in_memory().unwrap();
         let open = |now| {
             let now = BootTime::from_nanos(now);
-            init_schema(&connection, Path::new("left.db"), "a boot", now).unwrap();
+            init_schema(&connection, &location, "a boot", now).unwrap();
             sweep(&connection, now).unwrap();
             let count = "SELECT (SELECT count(*) FROM lease) + (SELECT count(*) FROM waiter)";
             connection.query_row(count, [], |row| row.get::<_, i64>(0)).unwrap()
@@ -262,8 +266,11 @@ mod tests {
 
     #[test]
     fn a_reboot_deletes_entries_but_keeps_the_last_version() {
+        let temp = tempfile::tempdir().unwrap();
+        let path = temp.path().join("locks.db");
+        let location = Location::find(&path).unwrap();
         let connection = Connection::open_in_memory().unwrap();
-        init_schema(&connection, Path::new("old.db"), "this boot", BootTime::default()).unwrap();
+        init_schema(&connection, &location, "this boot", BootTime::default()).unwrap();
         connection
             .execute_batch(
                 "UPDATE kv SET version = 9 WHERE name = x'';
@@ -272,7 +279,7 @@ mod tests {
             )
             .unwrap();
         for (boot, remaining) in [("this boot", 3), ("the next", 1)] {
-            init_schema(&connection, Path::new("old.db"), boot, BootTime::default()).unwrap();
+            init_schema(&connection, &location, boot, BootTime::default()).unwrap();
             let count = "SELECT (SELECT count(*) FROM kv) + (SELECT count(*) FROM watch)";
             let count: i64 = connection.query_row(count, [], |row| row.get(0)).unwrap();
             assert_eq!(count, remaining, "{boot}");

@@ -242,7 +242,9 @@ impl QueueBackend for SqliteStore {
             self.capabilities.ensure_supported(requests)?;
             let channel = self.inner.channel(requests)?;
             let requests = requests.to_vec();
+            let db = Arc::clone(&self.inner.db);
             self.transact(move |txn, at, hand_offs| {
+                db.check_not_planted()?;
                 rules::acquire_many(txn, &requests, mode, channel, at, hand_offs)
             })
             .await

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use leasehold_engine::Result;
 
-use super::file::{db_error, resolve_symlink, with_suffix};
+use super::file::{Location, db_error};
 use crate::sys::file;
 use crate::sys::file::FileId;
 
@@ -29,13 +29,13 @@ fn open_indexes() -> MutexGuard<'static, Vec<Weak<WalIndex>>> {
 }
 
 impl WalIndex {
-    /// Returns the index of the database at `path`. The caller's connection must be in a
+    /// Returns the index of the database at `location`. The caller's connection must be in a
     /// transaction.
     ///
     /// Drop the result before that connection, so that only open indexes are registered.
-    pub(super) fn of(path: &Path, database: FileId) -> Arc<Self> {
+    pub(super) fn of(location: &Location<'_>, database: FileId) -> Arc<Self> {
         Self::find(database).unwrap_or_else(|| {
-            let path = with_suffix(&resolve_symlink(path), "-shm");
+            let path = location.public_path("-shm");
             let index = Arc::new(Self { database, file_id: file::id(&path).ok(), path });
             open_indexes().push(Arc::downgrade(&index));
             index

@@ -1,16 +1,17 @@
-//! Datagrams between the processes of one user, on Unix sockets. An address is a path.
+//! Datagrams between the processes of one user, on Unix sockets. An address is a name in a directory.
 
 use std::collections::HashMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use leasehold_engine::raw::Rng;
 use leasehold_engine::raw::sys::fork::CloseOnForkGuard;
-use leasehold_engine::raw::sys::{OsRandom, fork};
+use leasehold_engine::raw::sys::{Directory, OsRandom, fork};
 
 /// `sockaddr_un.sun_path` has 108 bytes on Linux and 104 on macOS, including the final NUL.
 const MAX_PATH_LEN: usize = 103;
@@ -32,12 +33,13 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    /// Creates the socket at `path`, on the current runtime.
-    pub(crate) fn bind(path: &Path) -> io::Result<Self> {
-        let dir = path.parent().ok_or(ErrorKind::InvalidInput)?;
-        remove_stale_sockets(dir);
+    /// Creates the socket `name`, on the current runtime.
+    pub(crate) fn bind(directory: &Directory, name: &str) -> io::Result<Self> {
+        let path = &directory.join(name);
         // A file left by this client's previous socket would make `bind` fail.
-        let _ = fs::remove_file(path);
+        if check_socket(path).is_ok() {
+            let _ = fs::remove_file(path);
+        }
         // A child forked before the socket is registered for closing would keep its copy.
         let _fork_blocker = fork::block_fork();
         let socket = if fits(path) {
@@ -45,8 +47,8 @@ impl Receiver {
         } else {
             // An alias in the temporary directory of an iOS app leaves room for only a short name.
             let name = &random_name()[..4];
-            let socket = UnixDatagram::bind(Alias::of(dir)?.path.join(name))?;
-            fs::rename(dir.join(name), path).map(|()| socket)?
+            let socket = UnixDatagram::bind(Alias::of(&directory.join(""))?.path.join(name))?;
+            fs::rename(directory.join(name), path).map(|()| socket)?
         };
         socket.set_nonblocking(true)?;
         let socket = tokio::net::UnixDatagram::from_std(socket)?;
@@ -62,20 +64,20 @@ impl Receiver {
 pub(crate) struct Sender {
     socket: Option<UnixDatagram>,
     /// The number of consecutive sends that found the receiver's buffer full.
-    timeouts: HashMap<PathBuf, u32>,
+    timeouts: HashMap<String, u32>,
 }
 
 impl Sender {
     /// Sends or drops `message`. Returns `false` if the receiver is closed or missing.
-    pub(crate) fn send(&mut self, path: &Path, message: &[u8]) -> bool {
+    pub(crate) fn send(&mut self, directory: &Directory, name: &str, message: &[u8]) -> bool {
         if self.socket.is_none() {
             let socket = UnixDatagram::unbound().ok();
             self.socket = socket.filter(|it| it.set_write_timeout(Some(SEND_TIMEOUT)).is_ok());
         }
         let Some(socket) = &self.socket else { return true };
-        let timeouts = self.timeouts.remove(path).unwrap_or_default();
+        let timeouts = self.timeouts.remove(name).unwrap_or_default();
         let nonblocking = timeouts >= MAX_SEND_TIMEOUTS;
-        let sent = with_address(path, |address| {
+        let sent = with_address(directory, name, |address| {
             if nonblocking {
                 socket.set_nonblocking(true)?;
             }
@@ -88,11 +90,11 @@ impl Sender {
         match sent.map_err(|cause| cause.kind()) {
             Err(ErrorKind::NotFound) => return false,
             Err(ErrorKind::ConnectionRefused) => {
-                let _ = fs::remove_file(path);
+                let _ = fs::remove_file(directory.join(name));
                 return false;
             }
             Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                self.timeouts.insert(path.to_owned(), timeouts.saturating_add(1));
+                self.timeouts.insert(name.to_owned(), timeouts.saturating_add(1));
             }
             _ => {}
         }
@@ -100,23 +102,24 @@ impl Sender {
     }
 }
 
-/// Returns whether a process has the receiver at `path` open.
-pub(crate) fn is_open(path: &Path) -> bool {
-    connect(path).is_ok()
+/// Returns whether a process has the receiver `name` open.
+pub(crate) fn is_open(directory: &Directory, name: &str) -> bool {
+    connect(directory, name).is_ok()
 }
 
-fn connect(path: &Path) -> io::Result<()> {
-    with_address(path, |address| UnixDatagram::unbound()?.connect(address))
+fn connect(directory: &Directory, name: &str) -> io::Result<()> {
+    with_address(directory, name, |address| UnixDatagram::unbound()?.connect(address))
 }
 
-/// Removes the socket files that killed processes left in `dir`.
-fn remove_stale_sockets(dir: &Path) {
-    let Ok(entries) = fs::read_dir(dir) else { return };
+/// Removes the sockets that killed processes left in `directory`.
+pub(crate) fn remove_stale(directory: &Directory, is_own_name: fn(&str) -> bool) {
+    let Ok(entries) = fs::read_dir(directory.join("")) else { return };
     for entry in entries.flatten() {
+        let Ok(name) = entry.file_name().into_string() else { continue };
         let modified = entry.metadata().and_then(|found| found.modified());
         let is_old = modified.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > MIN_STALE_AGE));
         let is_refused = |cause: io::Error| cause.kind() == ErrorKind::ConnectionRefused;
-        if is_old && connect(&entry.path()).is_err_and(is_refused) {
+        if is_old && is_own_name(&name) && connect(directory, &name).is_err_and(is_refused) {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -126,9 +129,26 @@ fn fits(path: &Path) -> bool {
     path.as_os_str().len() <= MAX_PATH_LEN
 }
 
-/// Calls `operation` with an address of the existing socket at `path`.
-fn with_address<T>(path: &Path, operation: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-    if fits(path) { operation(path) } else { operation(&Alias::of(path)?.path) }
+/// Treats any other kind of file as missing. It would refuse a connection like a closed socket does.
+fn check_socket(path: &Path) -> io::Result<()> {
+    let is_socket = fs::symlink_metadata(path)?.file_type().is_socket();
+    if is_socket { Ok(()) } else { Err(ErrorKind::NotFound.into()) }
+}
+
+/// Calls `operation` with an address of the existing socket `name`.
+fn with_address<T>(
+    directory: &Directory,
+    name: &str,
+    operation: impl FnOnce(&Path) -> io::Result<T>,
+) -> io::Result<T> {
+    let path = directory.join(name);
+    check_socket(&path)?;
+    // In a pinned directory, another user may yet swap in a link, which an alias does not follow.
+    if fits(&path) && !directory.is_pinned() {
+        operation(&path)
+    } else {
+        operation(&Alias::of(&path)?.path)
+    }
 }
 
 /// A short path that leads to a file. It is not cached, because the file may be created again.
@@ -146,9 +166,10 @@ impl Alias {
             use std::os::fd::AsRawFd;
 
             use rustix::fs::{Mode, OFlags};
-            let file = rustix::fs::open(target, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+            let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+            let file = rustix::fs::open(target, flags, Mode::empty())?;
             let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
-            if path.exists() {
+            if path.is_symlink() {
                 return Ok(Self { path, descriptor: Some(file) });
             }
         }
@@ -193,13 +214,14 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let paths = ["paused", "active"].map(|name| temp.path().join(name));
         let [_paused, active] = paths.each_ref().map(|path| UnixDatagram::bind(path).unwrap());
+        let (directory, _) = Directory::of_file(&paths[0], false).unwrap();
         let mut sender = Sender::default();
         let start = Instant::now();
         for _ in 0..1000 {
-            assert!(sender.send(&paths[0], b"ping"));
+            assert!(sender.send(&directory, "paused", b"ping"));
         }
         assert!(start.elapsed() < SEND_TIMEOUT * 500, "{:?}", start.elapsed());
-        assert!(sender.send(&paths[1], b"ping"));
+        assert!(sender.send(&directory, "active", b"ping"));
         assert_eq!(active.recv(&mut [0; 8]).unwrap(), 4);
     }
 

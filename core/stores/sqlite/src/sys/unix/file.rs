@@ -1,12 +1,11 @@
-//! The owners, permissions and identities of files.
+//! The permissions and identities of files.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io;
-use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::{Access, AtFlags, CWD, FileType, Mode, OFlags, Stat, accessat, fstat};
+use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 /// The device and inode numbers of a file.
 pub(crate) type FileId = (u64, u64);
@@ -37,25 +36,4 @@ pub(crate) fn check_writable(path: &Path) -> io::Result<()> {
     #[cfg(target_os = "android")]
     let flags = AtFlags::empty();
     Ok(accessat(CWD, path, access | Access::WRITE_OK, flags)?)
-}
-
-/// Gives a directory to the owner of `model`.
-pub(crate) fn chown_directory_like(model: &Path, directory: &Path) {
-    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW;
-    if let Ok(opened) = rustix::fs::open(directory, flags, Mode::empty()) {
-        chown_like(model, opened);
-    }
-}
-
-/// Gives `file` to the owner of `model`, so that a file that root has created does not lock that owner
-/// out. For other users, this fails harmlessly.
-pub(super) fn chown_like(model: &Path, file: impl AsFd) {
-    // Skip hard links, which could refer to a file anywhere on the file system.
-    let is_safe =
-        |found: Stat| FileType::from_raw_mode(found.st_mode as _).is_dir() || found.st_nlink == 1;
-    if let Ok(model) = fs::metadata(model)
-        && fstat(&file).is_ok_and(is_safe)
-    {
-        let _ = fchown(file, Some(model.uid()), Some(model.gid()));
-    }
 }

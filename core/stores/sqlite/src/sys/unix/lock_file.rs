@@ -1,41 +1,36 @@
 //! Files that exist only to be locked, with `flock`.
 
-use std::fs::File;
+use std::ffi::OsStr;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
 
+use leasehold_engine::raw::sys::Directory;
 use leasehold_engine::raw::sys::fork::CloseOnForkFd;
 use rustix::fs::{FlockOperation, OFlags, flock, fstat};
 use rustix::io::{Errno, retry_on_intr};
 
-use super::file::{chown_like, private_options};
+use super::file::private_options;
+use super::owner::Owner;
 
 /// An open file. Its lock ends when it is dropped or the process ends.
 pub(crate) struct LockFile(CloseOnForkFd);
 
 impl LockFile {
-    /// Opens or creates the file, with the owner of `model`.
+    /// Opens the file, or creates it for `owner`.
     ///
     /// The caller must block forks. A child that was forked before the descriptor is registered for
     /// closing would keep its copy.
-    pub(crate) fn open(path: &Path, model: &Path) -> io::Result<Self> {
-        let file = private_options()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            // A planted symlink must not make root create or chown a file elsewhere.
-            .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
-            .open(path)?;
-        chown_like(model, &file);
+    pub(crate) fn open(directory: &Directory, name: &OsStr, owner: &Owner) -> io::Result<Self> {
+        let path = directory.join(name);
+        let mut options = private_options();
+        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
+        options.read(true).write(true).custom_flags(flags.bits().cast_signed());
+        let file = match options.clone().create_new(true).open(&path) {
+            Err(cause) if cause.kind() == io::ErrorKind::AlreadyExists => options.open(&path)?,
+            created => created.inspect(|file| owner.adopt(file))?,
+        };
+        owner.check_file(directory, name, &file.metadata()?)?;
         Ok(Self(CloseOnForkFd::new(file.into())))
-    }
-
-    /// Returns whether any process has a lock on the file at `path`. The caller must block forks.
-    pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
-        let file = File::open(path)?;
-        Ok(retry_on_intr(|| flock(&file, FlockOperation::NonBlockingLockExclusive)).is_err())
     }
 
     pub(crate) fn lock(&self) -> io::Result<()> {

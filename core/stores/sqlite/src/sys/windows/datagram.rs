@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::os::windows::fs::OpenOptionsExt;
 use std::path::Path;
 
+use leasehold_engine::raw::sys::Directory;
 use windows_sys::Win32::Networking::WinSock::WSAEMSGSIZE;
 use windows_sys::Win32::Storage::FileSystem::FILE_FLAG_DELETE_ON_CLOSE;
 
@@ -20,13 +21,13 @@ pub(crate) struct Receiver {
 }
 
 impl Receiver {
-    /// Creates the receiver at `path`, on the current runtime.
-    pub(crate) fn bind(path: &Path) -> io::Result<Self> {
+    /// Creates the receiver `name`, on the current runtime.
+    pub(crate) fn bind(directory: &Directory, name: &str) -> io::Result<Self> {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
         socket.set_nonblocking(true)?;
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).custom_flags(FILE_FLAG_DELETE_ON_CLOSE);
-        let mut file = options.open(path)?;
+        let mut file = options.open(directory.join(name))?;
         file.write_all(&socket.local_addr()?.port().to_le_bytes())?;
         Ok(Self { _file: file, socket: tokio::net::UdpSocket::from_std(socket)? })
     }
@@ -45,8 +46,8 @@ pub(crate) struct Sender(Option<UdpSocket>);
 
 impl Sender {
     /// Sends or drops `message`. Returns `false` if the receiver is closed or missing.
-    pub(crate) fn send(&mut self, path: &Path, message: &[u8]) -> bool {
-        let port = match read_port(path) {
+    pub(crate) fn send(&mut self, directory: &Directory, name: &str, message: &[u8]) -> bool {
+        let port = match read_port(&directory.join(name)) {
             Ok(port) => port,
             Err(cause) => return cause.kind() != ErrorKind::NotFound,
         };
@@ -60,10 +61,13 @@ impl Sender {
     }
 }
 
-/// Returns whether a process has the receiver at `path` open.
-pub(crate) fn is_open(path: &Path) -> bool {
-    read_port(path).is_ok()
+/// Returns whether a process has the receiver `name` open.
+pub(crate) fn is_open(directory: &Directory, name: &str) -> bool {
+    read_port(&directory.join(name)).is_ok()
 }
+
+/// Windows has already deleted the files of killed processes.
+pub(crate) fn remove_stale(_directory: &Directory, _is_own_name: fn(&str) -> bool) {}
 
 fn read_port(path: &Path) -> io::Result<u16> {
     let bytes = fs::read(path)?.try_into().map_err(|_| ErrorKind::InvalidData)?;

@@ -1,4 +1,4 @@
-//! The owners, permissions and identities of files. A new file inherits its directory's access list,
+//! The permissions and identities of files. A new file inherits its directory's access list,
 //! which in the user's profile admits only the user and administrators.
 
 use std::fs::{self, DirBuilder, OpenOptions};
@@ -32,5 +32,3 @@ pub(crate) fn check_writable(path: &Path) -> io::Result<()> {
     }
     OpenOptions::new().read(true).write(true).open(path).map(drop)
 }
-
-pub(crate) fn chown_directory_like(_model: &Path, _directory: &Path) {}

@@ -1,26 +1,24 @@
 //! Files that exist only to be locked, with `LockFileEx`.
 
+use std::ffi::OsStr;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::os::windows::fs::OpenOptionsExt;
-use std::path::Path;
 
+use leasehold_engine::raw::sys::Directory;
 use windows_sys::Win32::Storage::FileSystem::{FILE_SHARE_READ, FILE_SHARE_WRITE};
+
+use super::owner::Owner;
 
 /// An open file. Its lock ends when it is dropped or the process ends.
 pub(crate) struct LockFile(File);
 
 impl LockFile {
     /// Opens or creates the file. It cannot be deleted while it is open.
-    pub(crate) fn open(path: &Path, _model: &Path) -> io::Result<Self> {
+    pub(crate) fn open(directory: &Directory, name: &OsStr, _owner: &Owner) -> io::Result<Self> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        options.share_mode(FILE_SHARE_READ | FILE_SHARE_WRITE).open(path).map(Self)
-    }
-
-    /// Returns whether any process has a lock on the file at `path`.
-    pub(crate) fn is_locked(path: &Path) -> io::Result<bool> {
-        Ok(!Self(File::open(path)?).try_lock()?)
+        options.share_mode(FILE_SHARE_READ | FILE_SHARE_WRITE).open(directory.join(name)).map(Self)
     }
 
     pub(crate) fn lock(&self) -> io::Result<()> {
