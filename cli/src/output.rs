@@ -5,16 +5,9 @@
 
 use std::io::{self, Write};
 
-use crate::exit::{Failure, code};
+pub(crate) use leasehold::internal::needs_escaping;
 
-/// Returns whether `c` is a control character or an invisible formatting character.
-pub(crate) fn needs_escaping(c: char) -> bool {
-    c.is_control()
-        || matches!(c,
-            '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
-            | '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}'
-            | '\u{e0000}'..='\u{e007f}')
-}
+use crate::exit::{Failure, code};
 
 /// Escapes control and invisible characters in a message. Backslashes are left unchanged, because
 /// the message may already contain escapes.

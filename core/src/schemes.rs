@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::internal::redact::has_secret_parameter;
 use crate::raw::memory::MemoryUrl;
 use crate::raw::url::{invalid, is_scheme, redacted, store_names, store_of};
 use crate::raw::{OpenContext, ParsedUrl, Store, quote_truncated};
@@ -21,6 +22,17 @@ pub fn parse_url(text: &str) -> Result<StoreUrl> {
     leasehold_zookeeper::ensure_crypto_provider();
 
     let store = store_of(text).ok_or_else(|| unknown_scheme(text))?;
+    let url = parse_for(store, text)?;
+    // No store displays the credentials that it has recognized. These are part of another setting.
+    if has_secret_parameter(&url.to_string()) {
+        let problem = "has a password or token inside another setting: start the parameters with ?, \
+                       and separate them with &";
+        return Err(invalid(store, problem));
+    }
+    Ok(url)
+}
+
+fn parse_for(store: &'static str, text: &str) -> Result<StoreUrl> {
     Ok(match store {
         "memory" => StoreUrl::new(store, MemoryUrl::parse(text)?),
         #[cfg(feature = "sqlite")]
@@ -217,5 +229,23 @@ mod tests {
         }
         let without_host = format!("{:?}", parse_url("redis://user:canary"));
         assert!(!without_host.contains("canary"), "{without_host}");
+    }
+
+    #[test]
+    fn a_mistyped_separator_does_not_show_a_credential() {
+        let starts = "redis://h?prefix=a redis://h?dialect=a redis://h redis://h/0 unix:///socket \
+            redis+sentinel://h/main redlock://a,b,c?prefix=a etcd://h?prefix=a etcd://h/a \
+            zookeeper://h/a postgres://u@h/d?sslrootcert=a postgres://u@h/d?sslmode=a \
+            mysql://u@h/d?table=a kubernetes://a?context=a s3://b/a s3://b?profile=a \
+            s3://b?endpoint=http://h/ dynamodb://t?region=r&prefix=a sqlite:///a memory://a";
+        for start in starts.split(' ') {
+            for separator in [";", ",", " ", "&", "%26", "%3F", "&amp;", "/", ""] {
+                for name in ["password=", "PWD=", "token%3D", "secret_access_key="] {
+                    let text = format!("{start}{separator}{name}canary");
+                    let output = format!("{:?}", parse_url(&text));
+                    assert!(!output.contains("canary"), "{text} gives {output}");
+                }
+            }
+        }
     }
 }

@@ -8,7 +8,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{LostReason, Name};
+use crate::{LostReason, Name, printable};
 
 /// A result whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -136,11 +136,12 @@ impl Error {
     /// Creates an error. `message` should name the input or operation that failed.
     ///
     /// The credentials of any URL in `message` are hidden, because any argument may be a misplaced URL.
+    /// Control characters are escaped and a long message is cut, because it may quote a server.
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self(Box::new(Inner {
             kind,
-            message: crate::redact::message(&message.into()),
+            message: printable::line(&message.into()),
             lost: None,
             cycle: Vec::new(),
             cause: None,
@@ -225,10 +226,19 @@ impl Error {
         self.0.transient
     }
 
-    /// Attaches the underlying cause.
+    /// Attaches the underlying cause. If [`new`](Self::new) would change a message in its chain, the
+    /// chain is replaced by its messages, and cannot be downcast.
     #[must_use]
     pub fn with_source(mut self, cause: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         self.0.cause = Some(cause.into().into());
+        let causes = self.causes();
+        if causes.iter().any(|cause| printable::line(cause) != *cause) {
+            self.0.cause = causes.into_iter().rfold(None, |cause, message| {
+                let mut error = Self::new(self.kind(), message);
+                error.0.cause = cause;
+                Some(Arc::new(error) as _)
+            });
+        }
         self
     }
 
@@ -317,5 +327,15 @@ mod tests {
         let error = Error::invalid_input("cannot read the file").with_source(cause);
         let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
         assert_eq!(cause.map(std::io::Error::kind), Some(std::io::ErrorKind::NotFound));
+    }
+
+    #[test]
+    fn a_cause_is_short_printable_and_redacted() {
+        let text = "redis://:canary@host \u{1b}[2J\n".repeat(9000);
+        let error = Error::no_response().with_source(text);
+        let cause = error.source().unwrap().to_string();
+        assert!(cause.len() < 2000);
+        assert!(cause.starts_with(r"redis://***@host \u{1b}[2J\n"), "{cause}");
+        assert!(!cause.contains("canary"), "{cause}");
     }
 }

@@ -8,6 +8,7 @@ pub use crate::lease::Scope;
 pub use crate::observability::audit::{Audit, AuditTarget};
 pub use crate::observability::monitor::{LazyMonitor, Monitor};
 pub use crate::options::duration_from_secs;
+pub use crate::printable::needs_escaping;
 pub use crate::runtime::spawn;
 #[cfg(feature = "native")]
 pub use crate::sys::{home::directory as home_directory, host_name};
@@ -20,5 +21,5 @@ pub use crate::{
 };
 
 pub mod redact {
-    pub use crate::redact::{message, value};
+    pub use crate::redact::{has_secret_parameter, message, value};
 }

@@ -27,6 +27,7 @@ pub mod observability;
 mod options;
 mod outage_policy;
 mod owner;
+mod printable;
 pub mod raw;
 #[cfg(feature = "recipes")]
 pub mod recipes;

@@ -6,7 +6,17 @@
 const HIDDEN: &str = "***";
 
 /// The endings of the parameters whose values are secret, in a URL or a libpq connection string.
-const SECRET_PARAMETERS: [&str; 3] = ["password=", "secret=", "token="];
+const SECRET_PARAMETERS: [&str; 9] = [
+    "password=",
+    "passwd=",
+    "pwd=",
+    "secret=",
+    "token=",
+    "access_key=",
+    "accesskey=",
+    "secret_key=",
+    "secretkey=",
+];
 
 /// The URLs with which our own messages show the syntax.
 const EXAMPLES: [&str; 3] = ["://user@host", "://:password@host", "://user:password@host"];
@@ -38,6 +48,13 @@ pub fn message(text: &str) -> String {
         }
     });
     pieces.collect::<Vec<_>>().join("\"")
+}
+
+/// Returns whether `text` has a parameter such as `password=`, even if that is percent-encoded.
+#[must_use]
+pub fn has_secret_parameter(text: &str) -> bool {
+    let decoded = percent_encoding::percent_decode_str(text).decode_utf8_lossy();
+    hide_parameters(&decoded) != decoded
 }
 
 fn redact_word(word: &str) -> String {

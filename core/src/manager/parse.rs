@@ -4,6 +4,7 @@
 //! here give the position and what was expected, but omit the string that was found.
 
 use super::Config;
+use crate::internal::redact::has_secret_parameter;
 use crate::{Error, Result};
 
 impl Config {
@@ -75,8 +76,8 @@ fn position(text: &str, offset: usize) -> String {
     format!(", line {line}, column {column}")
 }
 
-/// Removes string values from `message`, and masks any word that looks like a URL. Serde quotes a
-/// value as `string "…"`, with inner quotes escaped.
+/// Removes string values from `message`, and masks any word that looks like a URL or a password.
+/// Serde quotes a value as `string "…"`, with inner quotes escaped.
 fn redact(message: &str) -> String {
     let mut rest = message;
     let mut redacted = String::new();
@@ -92,10 +93,19 @@ fn redact(message: &str) -> String {
         rest = end.map_or("", |end| &found[end + 1..]);
     }
     redacted.push_str(rest);
+    let may_be_secret =
+        |word: &str| word.contains("://") || word.contains('@') || has_secret_parameter(word);
     let words: Vec<&str> = redacted
         .lines()
         .flat_map(|line| line.split(' '))
-        .map(|word| if word.contains("://") || word.contains('@') { "***" } else { word })
+        .map(|word| if may_be_secret(word) { "***" } else { word })
         .collect();
     words.join(" ")
+}
+
+#[cfg(test)]
+#[test]
+fn a_misplaced_connection_string_is_not_quoted() {
+    let error = Config::from_toml("'host=db password=canary' = 1").unwrap_err();
+    assert!(!error.message().contains("canary"), "{error}");
 }

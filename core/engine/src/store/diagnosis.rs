@@ -58,7 +58,7 @@ impl Finding {
         message: impl Into<String>,
         fix: impl Into<String>,
     ) -> Self {
-        Self { severity, code, message: message.into(), fix: fix.into() }
+        Self { severity, code, message: crate::printable::line(&message.into()), fix: fix.into() }
     }
 
     /// Reports the error that ended the checks.

@@ -8,6 +8,7 @@ use percent_encoding::{AsciiSet, CONTROLS};
 use url::{Url, form_urlencoded};
 
 use crate::name::quote_truncated;
+use crate::redact::has_secret_parameter;
 use crate::{Error, Result};
 
 /// The characters that are percent-encoded when a path is displayed.
@@ -155,7 +156,8 @@ pub fn redacted(text: &str) -> String {
         Some((scheme, _)) if is_scheme(scheme) => text.split_at(scheme.len() + 3),
         _ => ("", text),
     };
-    let rest = if rest.contains([':', '@', '?', '#', '=']) { "***" } else { rest };
+    let may_be_secret = rest.contains([':', '@', '?', '#', '=']) || has_secret_parameter(rest);
+    let rest = if may_be_secret { "***" } else { rest };
     format!("{scheme}{rest}")
 }
 
