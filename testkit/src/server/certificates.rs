@@ -12,7 +12,7 @@ use rcgen::{
 /// certificates are issued for `names`, and are valid at any system time.
 pub fn write(dir: &Path, names: &[String]) {
     let ca_key = generate_key();
-    let mut ca = CertificateParams::default();
+    let mut ca = CertificateParams::new(names).expect("valid host names");
     ca.distinguished_name.push(DnType::CommonName, "leasehold test authority");
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];

@@ -2,6 +2,8 @@
 
 #[cfg(feature = "native")]
 mod limited_stream;
+#[cfg(feature = "native")]
+mod pinned;
 mod response_size;
 #[cfg(feature = "native")]
 pub mod sys;

@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-use super::{TlsOptions, TlsVerify};
+use super::{TlsOptions, TlsVerify, pinned};
 
 /// Certificates or a private key in PEM format.
 #[derive(Clone)]
@@ -42,7 +42,8 @@ impl Pem {
             Ok(certificates) if certificates.is_empty() => {
                 Err(unusable.with_source("the file has no certificate in PEM format"))
             }
-            result => result.map_err(|cause| unusable.with_source(cause)),
+            // The parser's error quotes a line, and the file may also contain a key.
+            result => result.map_err(|_| unusable.with_source("the PEM format is damaged")),
         }
     }
 }
@@ -186,9 +187,11 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        // `openssl req -x509` marks a self-signed certificate as a CA, which webpki rejects for a
-        // server. The handshake still proves that the server has this certificate's key.
-        if self.mode == TlsVerify::None || self.certificates.contains(certificate) {
+        if self.mode == TlsVerify::None {
+            return Ok(ServerCertVerified::assertion());
+        }
+        if self.certificates.contains(certificate) {
+            pinned::verify(certificate, (self.mode == TlsVerify::Full).then_some(name), now)?;
             return Ok(ServerCertVerified::assertion());
         }
         let parsed = ParsedCertificate::try_from(certificate)?;
@@ -251,5 +254,55 @@ RJ7t3sFVewIhAPvZbTzTF7fEOm1bgpLI3ZTE96kWSVZj1XtWJ92l1QIs
         let error = io::Error::other(ParsedCertificate::try_from(&certificate).err().unwrap());
         assert!(handshake_advice(&error).unwrap().contains("reissue it as version 3"));
         assert_eq!(handshake_advice(&io::Error::from(io::ErrorKind::ConnectionReset)), None);
+    }
+
+    /// Verifies a certificate for the 2020s that is itself in the CA file. Its common name is `common`.
+    fn accepts_pinned(
+        mode: TlsVerify,
+        alternative_name: Option<&str>,
+        host: &str,
+        year: u64,
+    ) -> bool {
+        let names = Vec::from_iter(alternative_name.map(str::to_owned));
+        let mut params = rcgen::CertificateParams::new(names).unwrap();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "common");
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        params.not_before = rcgen::date_time_ymd(2020, 1, 1);
+        params.not_after = rcgen::date_time_ymd(2030, 1, 1);
+        let certificate = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        let verifier = Verifier {
+            mode,
+            certificates: Arc::new(vec![certificate.der().clone()]),
+            roots: RootCertStore::empty(),
+            algorithms: rustls::crypto::ring::default_provider().signature_verification_algorithms,
+        };
+        let now = UnixTime::since_unix_epoch(std::time::Duration::from_hours((year - 1970) * 8766));
+        let host = ServerName::try_from(host).unwrap();
+        verifier.verify_server_cert(certificate.der(), &[], &host, &[], now).is_ok()
+    }
+
+    #[test]
+    fn a_pinned_certificate_must_be_current() {
+        for mode in [TlsVerify::Ca, TlsVerify::Full] {
+            let accepted =
+                [2019, 2025, 2031].map(|year| accepts_pinned(mode, Some("db"), "db", year));
+            assert_eq!(accepted, [false, true, false]);
+        }
+    }
+
+    #[test]
+    fn a_pinned_certificate_must_name_the_host() {
+        for (alternative_name, host, expected) in [
+            (Some("db"), "other", false),
+            (Some("db"), "common", false),
+            (Some("10.0.0.1"), "10.0.0.1", true),
+            (Some("10.0.0.1"), "common", true),
+            (None, "COMMON", true),
+            (None, "other", false),
+        ] {
+            let accepted = accepts_pinned(TlsVerify::Full, alternative_name, host, 2025);
+            assert_eq!(accepted, expected, "{alternative_name:?} for {host}");
+            assert!(accepts_pinned(TlsVerify::Ca, alternative_name, host, 2025));
+        }
     }
 }

@@ -28,11 +28,12 @@ pub(super) async fn configure(
         read_text_file(path).await.map_err(|cause| unusable(path).with_source(cause))
     };
     let mut tls = zk::TlsOptions::new();
+    // A PEM parser's error may quote a key, so it is left out.
     if let Some(ca) = &options.ca {
-        tls = tls.with_pem_ca(&read(ca).await?).map_err(|cause| unusable(ca).with_source(cause))?;
+        let expected = "expected certificates in PEM format";
+        tls = tls.with_pem_ca(&read(ca).await?).map_err(|_| unusable(ca).with_source(expected))?;
     }
     if let Some((cert, key)) = &options.identity {
-        // A PEM parser's error may quote the key.
         let expected = "expected a certificate and its unencrypted key in PEM format";
         tls = tls
             .with_pem_identity(&read(cert).await?, &read(key).await?)
