@@ -21,6 +21,8 @@ mod redis;
 mod redlock;
 #[cfg(all(feature = "postgres", feature = "mysql"))]
 mod sql;
+#[cfg(all(feature = "kubernetes", feature = "s3", feature = "dynamodb"))]
+mod untrusted;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
@@ -36,6 +38,8 @@ fn main() -> ExitCode {
     let suites = [
         files::tests(),
         floods::tests(),
+        #[cfg(all(feature = "kubernetes", feature = "s3", feature = "dynamodb"))]
+        untrusted::tests(),
         #[cfg(feature = "etcd")]
         etcd::tests(),
         redis::tests(),

@@ -19,6 +19,7 @@ pub(super) fn send(
         request = request.header(*name, *value);
     }
     let request = request.body(Bytes::from(body)).expect("the request is valid");
-    let client = HttpClient::new(&default_env()?, Endpoint::parse(origin).expect("a valid origin"));
+    let endpoint = Endpoint::parse(origin).expect("a valid origin");
+    let client = HttpClient::new(&default_env()?, endpoint, usize::MAX);
     block_on(client.send(request, &Tls::Files(Default::default()), Traffic::Requests))
 }

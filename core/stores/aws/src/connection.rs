@@ -17,6 +17,9 @@ use crate::credentials;
 use crate::error::Failure;
 use crate::options::AwsOptions;
 
+/// A page of DynamoDB has 1 MB before it is escaped, and no other response is larger.
+pub(crate) const MAX_BODY_BYTES: usize = 4 << 20;
+
 pub(crate) struct Connection {
     env: Env,
     service: &'static str,
@@ -53,7 +56,7 @@ impl Connection {
             env: env.clone(),
             service,
             region: region.to_owned(),
-            http: HttpClient::new(env, endpoint),
+            http: HttpClient::new(env, endpoint, MAX_BODY_BYTES),
             tls: options.tls(),
             credentials: Refreshed::new(env, load),
             clock_offset: AtomicI64::new(0),

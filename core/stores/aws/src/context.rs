@@ -18,12 +18,16 @@ use reqsign_core::{
 };
 use ring::{digest, hmac};
 
+use crate::connection::MAX_BODY_BYTES;
 use crate::options::{AwsOptions, region_from_variables};
 
 /// The address of EC2's metadata service, which never responds elsewhere.
 const METADATA_HOST: &str = "169.254.169.254";
 /// The timeout of AWS's SDKs for that service.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
+/// The agents of EC2, ECS and EKS, which are on the same host and have no TLS.
+const AGENT_HOSTS: [&str; 5] =
+    [METADATA_HOST, "fd00:ec2::254", "169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
 
 pub(crate) fn new(env: &Env, options: &AwsOptions) -> Context {
     Context::new()
@@ -89,10 +93,14 @@ impl HttpSend for Network {
         let origin = uri.scheme().zip(uri.authority()).map(|(a, b)| format!("{a}://{b}"));
         let endpoint = origin.as_deref().and_then(Endpoint::parse);
         let endpoint = endpoint.ok_or_else(|| Error::config_invalid("the URL is invalid"))?;
+        if !endpoint.is_confidential() && !AGENT_HOSTS.contains(&endpoint.host().as_str()) {
+            let message = format!("{endpoint} would send credentials without TLS: use https://");
+            return Err(Error::config_invalid(message));
+        }
         let is_metadata = endpoint.host() == METADATA_HOST;
         let deadline =
             if is_metadata { self.env.now() + METADATA_TIMEOUT } else { BootTime::NEVER };
-        let client = HttpClient::new(&self.env, endpoint);
+        let client = HttpClient::new(&self.env, endpoint, MAX_BODY_BYTES);
         let send = client.send(request, &self.tls, Traffic::Requests);
         let received = timeout_at(&self.env, deadline, send).await;
         let received = received.unwrap_or_else(|| Err(leasehold_engine::Error::no_response()));

@@ -4,10 +4,12 @@
 //! become its node, perhaps in another account, and the cause would be hidden. Here the first source that
 //! is configured decides.
 
+use std::error::Error as StdError;
+
 use leasehold_engine::raw::Env;
 use leasehold_engine::raw::runtime::read_file;
 use leasehold_engine::{Error, ErrorKind, Result};
-use leasehold_http::Loaded;
+use leasehold_http::{Loaded, redact_diagnostic};
 use reqsign_aws_core::{
     AssumeRoleWithWebIdentityCredentialProvider, Credential, DefaultCredentialProvider,
     ECSCredentialProvider, IMDSv2CredentialProvider, ProcessCredentialProvider,
@@ -63,7 +65,7 @@ async fn of_environment(context: &Context) -> Result<Credential> {
     let missing = Error::new(ErrorKind::StoreFailed, message);
     match IMDSv2CredentialProvider::new().provide_credential(context).await {
         Ok(credential) => credential.ok_or(missing),
-        Err(cause) => Err(missing.with_source(cause)),
+        Err(cause) => Err(missing.with_source(describe(&cause))),
     }
 }
 
@@ -136,6 +138,31 @@ async fn ask(
     provider.provide_credential(context).await.map_err(|cause| {
         let kind =
             if cause.is_retryable() { ErrorKind::StoreUnavailable } else { ErrorKind::StoreFailed };
-        Error::new(kind, format!("cannot get the AWS credentials of {source}")).with_source(cause)
+        Error::new(kind, format!("cannot get the AWS credentials of {source}"))
+            .with_source(describe(&cause))
     })
+}
+
+/// Returns the messages of an error and its causes. Those of parsers are left out, because they quote
+/// their input.
+fn describe(error: &reqsign_core::Error) -> String {
+    let mut messages = Vec::new();
+    let first: &(dyn StdError + 'static) = error;
+    for cause in std::iter::successors(Some(first), |&cause| cause.source()) {
+        if let Some(own) = cause.downcast_ref::<Error>() {
+            messages.push(own.to_string());
+            messages.extend(own.causes());
+            break;
+        }
+        if !cause.is::<reqsign_core::Error>() && !cause.is::<std::io::Error>() {
+            break;
+        }
+        let message = redact_diagnostic(&cause.to_string());
+        if message.starts_with("failed to parse") || message.starts_with("invalid") {
+            messages.extend(message.split(':').next().map(str::to_owned));
+            break;
+        }
+        messages.push(message);
+    }
+    messages.join(": ")
 }

@@ -1,8 +1,7 @@
 //! Reads the error responses of AWS, which are JSON for DynamoDB and XML for S3.
 
 use leasehold_engine::{Error, ErrorKind};
-use leasehold_http::Response;
-use serde_json::Value;
+use leasehold_http::{Response, parse_json};
 
 /// The server has not looked at the request, because its signature or its credentials are invalid.
 const SIGNATURE_CODES: [&str; 9] = [
@@ -34,7 +33,7 @@ pub(crate) struct Failure<'a> {
 
 impl<'a> Failure<'a> {
     pub(crate) fn of(response: &'a Response) -> Self {
-        let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let json = parse_json(&response.body);
         let code = json["__type"].as_str().and_then(|name| name.rsplit('#').next());
         let message = json["message"].as_str().or(json["Message"].as_str());
         Self {

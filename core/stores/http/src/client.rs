@@ -7,7 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use http::header::{DATE, HOST, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::runtime::timeout_at;
 use leasehold_engine::raw::sys::lock;
@@ -25,12 +26,12 @@ const MAX_CONNECTIONS: usize = 16;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(15);
 /// If a request is given up after this long, its connection may have died without notice.
 const SUSPICIOUS_SILENCE: Duration = Duration::from_millis(250);
-const MAX_BODY_BYTES: usize = 32 << 20;
 
 /// The connections of one store to its server.
 pub struct HttpClient {
     env: Env,
     endpoint: Endpoint,
+    max_body_bytes: usize,
     preferred_address: Arc<AtomicUsize>,
     requests: Pool,
     renewals: Pool,
@@ -56,12 +57,19 @@ pub struct Response {
 }
 
 impl HttpClient {
-    /// Creates a client that connects at its first request.
+    /// Creates a client that connects at its first request. A longer body than `max_body_bytes` is an error.
     #[must_use]
-    pub fn new(env: &Env, endpoint: Endpoint) -> Self {
+    pub fn new(env: &Env, endpoint: Endpoint, max_body_bytes: usize) -> Self {
         let pool = || Pool { permits: Semaphore::new(MAX_CONNECTIONS), idle: Mutex::default() };
         let preferred_address = Arc::default();
-        Self { env: env.clone(), endpoint, preferred_address, requests: pool(), renewals: pool() }
+        Self {
+            env: env.clone(),
+            endpoint,
+            max_body_bytes,
+            preferred_address,
+            requests: pool(),
+            renewals: pool(),
+        }
     }
 
     /// Returns the server's address.
@@ -129,9 +137,22 @@ impl HttpClient {
         let sent = self.env.now();
         let response = connection.send_request(Request::from_parts(parts, Full::new(body))).await?;
         let (parts, body) = response.into_parts();
-        let body = Limited::new(body, MAX_BODY_BYTES).collect().await?.to_bytes();
+        let body = self.read_body(body).await?;
         let received = self.env.now();
         Ok(Response { status: parts.status, headers: parts.headers, body, sent, received })
+    }
+
+    /// Copies each chunk, because a list of tiny ones would take far more memory than their bytes.
+    async fn read_body(&self, mut body: Incoming) -> Result<Bytes, Cause> {
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let chunk = frame?.into_data().unwrap_or_default();
+            if bytes.len() + chunk.len() > self.max_body_bytes {
+                return Err(format!("the response exceeds {} bytes", self.max_body_bytes).into());
+            }
+            bytes.extend_from_slice(&chunk);
+        }
+        Ok(bytes.into())
     }
 
     /// Moves on to the host's next address, unless another request has done so. A server that is cut off

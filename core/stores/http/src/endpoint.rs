@@ -1,6 +1,7 @@
 //! The address of an HTTP server.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use leasehold_engine::Result;
 use leasehold_engine::raw::url::invalid;
@@ -34,6 +35,15 @@ impl Endpoint {
     #[must_use]
     pub fn uses_tls(&self) -> bool {
         self.0.scheme() == "https"
+    }
+
+    /// Returns whether a bearer token is safe on its way: with TLS, or because it stays on this host.
+    #[must_use]
+    pub fn is_confidential(&self) -> bool {
+        let host = self.host();
+        self.uses_tls()
+            || host == "localhost"
+            || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
 
     /// Returns the host's name or address, without the brackets of IPv6.

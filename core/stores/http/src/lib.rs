@@ -9,6 +9,8 @@ mod connection;
 mod endpoint;
 mod grace;
 mod hash;
+mod json;
+mod redact;
 mod refresh;
 
 pub use client::{HttpClient, Response};
@@ -17,4 +19,6 @@ pub use connection::Tls;
 pub use endpoint::Endpoint;
 pub use grace::GracePeriod;
 pub use hash::sha256_hex;
+pub use json::parse_json;
+pub use redact::redact_diagnostic;
 pub use refresh::{LOAD_TIMEOUT, Loaded, Refreshed};

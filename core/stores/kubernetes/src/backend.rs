@@ -141,13 +141,8 @@ impl RecordBackend for KubernetesBackend {
             let path = format!("{}?{parameters}", self.collection());
             let response =
                 self.connection.send(Method::GET, &path, None, Traffic::Requests).await?;
-            let mut list = object(&response, "list", &self.namespace)?;
-            let items = if let Value::Array(items) = list["items"].take() { items } else { vec![] };
-            // One damaged record does not hide the others. Its own lock reports it.
-            let parse = |item| lease::parse(item, &self.prefix, None).ok().flatten();
-            let next = list["metadata"]["continue"].as_str().filter(|cursor| !cursor.is_empty());
-            let records = items.into_iter().filter_map(parse).collect();
-            response.dated(Page { records, next: next.map(str::to_owned) })
+            let list = object(&response, "list", &self.namespace)?;
+            response.dated(lease::parse_list(list, &self.prefix)?)
         })
     }
 

@@ -15,6 +15,9 @@ use serde_json::Value;
 use crate::access::Access;
 use crate::url::Cluster;
 
+/// A page of the largest entries has 22 MB.
+const MAX_BODY_BYTES: usize = 32 << 20;
+
 pub(crate) struct Connection {
     env: Env,
     access: Refreshed<Access>,
@@ -69,7 +72,8 @@ impl Connection {
         if self.is_closed.load(Ordering::Acquire) {
             return Err(Error::closed());
         }
-        let http = self.http.get_or_init(|| HttpClient::new(&self.env, endpoint.clone()));
+        let http =
+            self.http.get_or_init(|| HttpClient::new(&self.env, endpoint.clone(), MAX_BODY_BYTES));
         if http.endpoint() == endpoint {
             return Ok(http);
         }

@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use leasehold_engine::{Error, ErrorKind, Result};
-use leasehold_http::Response;
+use leasehold_http::{Response, parse_json};
 use serde_json::Value;
 
 /// Returns the object in a successful response to a request with the RBAC `verb`.
@@ -14,7 +14,9 @@ pub(crate) fn object(response: &Response, verb: &str, namespace: &str) -> Result
     }
     let reason = body["message"].as_str().unwrap_or("the response is not from an API server");
     let fix = match status {
-        StatusCode::UNAUTHORIZED => "; the credentials are invalid or have expired".to_owned(),
+        StatusCode::UNAUTHORIZED => {
+            "; the credentials are invalid or have expired, or the server lacks https://".to_owned()
+        }
         StatusCode::FORBIDDEN if reason.contains(&format!("cannot {verb} resource")) => {
             format!("; {}", role_fix(verb, namespace))
         }
@@ -62,5 +64,5 @@ pub(crate) fn role_fix(verb: &str, namespace: &str) -> String {
 }
 
 pub(crate) fn json(response: &Response) -> Value {
-    serde_json::from_slice(&response.body).unwrap_or_default()
+    parse_json(&response.body)
 }

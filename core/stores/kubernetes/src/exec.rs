@@ -7,9 +7,9 @@ use std::process::Command;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use leasehold_engine::{Error, ErrorKind, Result};
-use leasehold_http::{Endpoint, run_command};
+use leasehold_http::{Endpoint, parse_json, redact_diagnostic, run_command};
 use leasehold_net::tls::Pem;
-use serde_json::{Value, json};
+use serde_json::json;
 use yaml_rust2::Yaml;
 
 use crate::access::{Trust, User, bearer};
@@ -31,10 +31,15 @@ pub(crate) async fn run(
         failed(&format!("cannot be started: {}", hint.trim())).with_source(cause)
     })?;
     if output.code != 0 {
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        return Err(failed(&format!("failed with status {}: {:.500}", output.code, stderr.trim())));
+        let stderr = redact_diagnostic(&String::from_utf8_lossy(&output.stderr));
+        return Err(failed(&format!("failed with status {}: {stderr}", output.code)));
     }
-    let credential: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    parse_output(program, &output.stdout)
+        .ok_or_else(|| failed("printed no ExecCredential with a token or a certificate"))
+}
+
+pub(crate) fn parse_output(program: &str, output: &[u8]) -> Option<(User, Option<i64>)> {
+    let credential = parse_json(output);
     let text = |field: &str| credential["status"][field].as_str().filter(|text| !text.is_empty());
     let pem = |field: &str| {
         Some(Pem { origin: format!("the output of {program:?}"), bytes: text(field)?.into() })
@@ -44,10 +49,10 @@ pub(crate) async fn run(
         identity: pem("clientCertificateData").zip(pem("clientKeyData")),
     };
     if user.authorization.is_none() && user.identity.is_none() {
-        return Err(failed("printed no ExecCredential with a token or a certificate"));
+        return None;
     }
     let expiry = text("expirationTimestamp").and_then(|time| time.parse::<Timestamp>().ok());
-    Ok((user, expiry.map(Timestamp::as_second)))
+    Some((user, expiry.map(Timestamp::as_second)))
 }
 
 fn command(plugin: &Section<'_>, endpoint: &Endpoint, trust: &Trust) -> Command {

@@ -41,7 +41,8 @@ pub(crate) async fn load(env: &Env, path: Option<&str>, name: &str) -> Result<Lo
         ca: cluster.pem("certificate-authority").await?,
         server_name: cluster.text("tls-server-name").map(str::to_owned),
     };
-    let Some(user) = context.text("user") else {
+    // As with kubectl, a server without TLS gets no credentials.
+    let Some(user) = context.text("user").filter(|_| endpoint.uses_tls()) else {
         return Ok(Loaded::from_files(Access::new(endpoint, trust, User::default())?));
     };
     let section = config.section("user", user)?;
@@ -59,10 +60,19 @@ pub(crate) async fn load(env: &Env, path: Option<&str>, name: &str) -> Result<Lo
 /// Returns the name of the current context, to suggest it in an error.
 pub(crate) fn current_context() -> Option<String> {
     paths(None).iter().find_map(|path| {
-        let documents = YamlLoader::load_from_str(&std::fs::read_to_string(path).ok()?).ok()?;
-        let name = documents.first()?["current-context"].as_str()?;
+        let document = parse_yaml(&std::fs::read_to_string(path).ok()?).ok()?;
+        let name = document["current-context"].as_str()?;
         (!name.is_empty()).then(|| name.to_owned())
     })
+}
+
+/// Returns the first document. The parser's own message may quote a token, so the error has only its position.
+fn parse_yaml(text: &str) -> Result<Yaml, String> {
+    let documents = YamlLoader::load_from_str(text).map_err(|error| {
+        let position = error.marker();
+        format!("invalid YAML at line {}, column {}", position.line(), position.col() + 1)
+    })?;
+    Ok(documents.into_iter().next().unwrap_or(Yaml::Null))
 }
 
 fn paths(explicit: Option<&str>) -> Vec<PathBuf> {
@@ -86,9 +96,10 @@ impl Kubeconfig {
                 }
                 result => result.map_err(|cause| unreadable().with_source(cause))?,
             };
-            let documents =
-                YamlLoader::load_from_str(&text).map_err(|it| unreadable().with_source(it))?;
-            files.extend(documents.into_iter().next().map(|document| (path.clone(), document)));
+            files.push((
+                path.clone(),
+                parse_yaml(&text).map_err(|cause| unreadable().with_source(cause))?,
+            ));
         }
         Ok(Self(files))
     }

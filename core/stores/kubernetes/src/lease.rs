@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use leasehold_engine::{Name, Result};
-use leasehold_record::{ForeignHolder, Key, Record, Stored, Version};
+use leasehold_engine::{Error, ErrorKind, Name, Result};
+use leasehold_record::{ForeignHolder, Key, Page, Record, Stored, Version};
 use serde_json::{Value, json};
 
 use crate::keys::lease_name;
@@ -47,6 +47,21 @@ pub(crate) fn parse(lease: Value, prefix: &str, name: Option<&Name>) -> Result<O
         renewal: spec.to_string(),
     });
     Ok(Some(Stored { record, version: version_of(lease) }))
+}
+
+/// Returns the records of `prefix` in a `LeaseList`.
+pub(crate) fn parse_list(mut list: Value, prefix: &str) -> Result<Page> {
+    let items = match list["items"].take() {
+        Value::Array(items) => items,
+        Value::Null if list["kind"] == "LeaseList" => Vec::new(),
+        _ => {
+            return Err(Error::new(ErrorKind::StoreFailed, "the response is not a list of Leases"));
+        }
+    };
+    // One damaged record does not hide the others. Its own lock reports it.
+    let records = items.into_iter().filter_map(|item| parse(item, prefix, None).ok().flatten());
+    let next = list["metadata"]["continue"].as_str().filter(|cursor| !cursor.is_empty());
+    Ok(Page { records: records.collect(), next: next.map(str::to_owned) })
 }
 
 /// The version is the whole object, because an update replaces it and must keep what others have added.

@@ -63,6 +63,9 @@ impl KubernetesUrl {
         if endpoint.is_none() && (ca.is_some() || token_file.is_some()) {
             return Err(invalid(STORE, "has ca or token_file, which apply only with endpoint="));
         }
+        if token_file.is_some() && !endpoint.as_ref().is_some_and(Endpoint::is_confidential) {
+            return Err(invalid(STORE, "has a token_file, so its endpoint needs https://"));
+        }
         let cluster = match (context, endpoint) {
             (None, None) => Cluster::Own,
             (Some(name), None) => Cluster::Context { name, kubeconfig },

@@ -10,6 +10,7 @@ use leasehold_engine::{LockInfo, Name, Result};
 
 use crate::clock::StoreClock;
 use crate::commit::{Draft, Records, Snapshot};
+use crate::cursor::Cursor;
 use crate::operation::describe_foreign;
 use crate::{Key, Kind, ListQuery, Stored, table};
 
@@ -51,9 +52,9 @@ impl Records {
     ) -> Result<BTreeMap<Name, T>> {
         let query = ListQuery { kind, prefix, min_age: Duration::ZERO };
         let mut found = BTreeMap::new();
-        let mut cursor = None;
+        let mut cursor = Cursor::default();
         loop {
-            let page = self.backend.list(&query, cursor.as_deref()).await?;
+            let page = self.backend.list(&query, cursor.position()).await?;
             *lock(&self.last_progress_at) = self.env.now();
             let clock = StoreClock::of(&page, self.settings.clock_skew);
             for Stored { record, version } in page.value.records {
@@ -65,10 +66,8 @@ impl Records {
                 let draft = Draft::for_view(snapshot);
                 found.extend(select(&name, &draft)?.map(|value| (name, value)));
             }
-            cursor = page.value.next;
-            if cursor.is_none() {
-                return Ok(found);
-            }
+            let Some(next) = page.value.next else { return Ok(found) };
+            cursor.advance(next)?;
         }
     }
 }

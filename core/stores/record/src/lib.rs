@@ -9,6 +9,7 @@
 mod backend;
 mod clock;
 mod commit;
+mod cursor;
 mod inspect;
 mod kv;
 mod local;

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::{ForeignHolder, Key};
 
 const FORMAT: u32 = 1;
+/// Kubernetes and DynamoDB store less than this. Parsing can take many times the size of the text.
+const MAX_BYTES: usize = 1 << 20;
 
 /// The stored state of one lock or entry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -127,6 +129,7 @@ impl Record {
             _write_id: String,
         }
         let problem = match serde_json::from_slice(json) {
+            Ok(_) if json.len() > MAX_BYTES => format!("is larger than {MAX_BYTES} bytes"),
             Ok(Header { format: FORMAT, .. }) => match serde_json::from_slice(json) {
                 Ok(record) => return Ok(record),
                 Err(_) => "is damaged: delete it while no client holds the lock".to_owned(),

@@ -11,6 +11,7 @@ use leasehold_engine::raw::{BootTime, Env, log_failed_sweep};
 use leasehold_engine::{Error, ErrorKind, Name, Result};
 
 use crate::clock::from_micros;
+use crate::cursor::Cursor;
 use crate::{Key, Kind, ListQuery, RecordBackend, Stored, SweepSettings};
 
 pub(crate) struct Sweeper {
@@ -66,9 +67,9 @@ impl Sweeper {
 
     async fn sweep(&self, kind: Kind, retention: Duration) -> Result<()> {
         let query = ListQuery { kind, prefix: "", min_age: retention };
-        let mut cursor = None;
+        let mut cursor = Cursor::default();
         loop {
-            let page = self.backend.list(&query, cursor.as_deref()).await?;
+            let page = self.backend.list(&query, cursor.position()).await?;
             let now = BootTime::default() + Duration::from_secs(page.date);
             for Stored { record, version } in &page.value.records {
                 if record.deletable_at(retention).is_some_and(|time| from_micros(time) <= now) {
@@ -76,8 +77,8 @@ impl Sweeper {
                     self.backend.delete(&key, version).await?;
                 }
             }
-            cursor = page.value.next;
-            if cursor.is_none() {
+            // An error would stop all later sweeps, which a store with too many records needs most.
+            if page.value.next.is_none_or(|next| cursor.advance(next).is_err()) {
                 return Ok(());
             }
         }

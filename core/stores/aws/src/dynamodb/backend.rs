@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use leasehold_engine::raw::Env;
-use leasehold_engine::{BoxFuture, Finding, Result};
+use leasehold_engine::{BoxFuture, Error, ErrorKind, Finding, Result};
 use leasehold_record::{
     Dated, Key, Kind, ListQuery, Page, RETENTION, Record, RecordBackend, Stored, Traffic, Version,
 };
@@ -57,6 +57,16 @@ impl DynamoDbBackend {
 
     pub(super) async fn ensure_conditional_writes(&self) -> Result<()> {
         self.probe.ensure_passed(|expected| self.put_probe(expected)).await
+    }
+
+    fn parse_page(&self, result: &Value) -> Result<Page> {
+        let items = result["Items"].as_array().ok_or_else(|| {
+            Error::new(ErrorKind::StoreFailed, "the response to dynamodb:Scan has no list of items")
+        })?;
+        // One damaged item does not hide the others. Its own lock reports it.
+        let records = items.iter().filter_map(|item| self.parse(item).ok()).collect();
+        let next = result["LastEvaluatedKey"]["id"]["S"].as_str().map(str::to_owned);
+        Ok(Page { records, next })
     }
 
     fn parse(&self, item: &Value) -> Result<Stored> {
@@ -127,11 +137,7 @@ impl RecordBackend for DynamoDbBackend {
             }
             let mut response = self.table.call("Scan", request, Traffic::Requests).await?;
             let result = response.value.take().unwrap_or_default();
-            let items = result["Items"].as_array().into_iter().flatten();
-            // One damaged item does not hide the others. Its own lock reports it.
-            let records = items.filter_map(|item| self.parse(item).ok()).collect();
-            let next = result["LastEvaluatedKey"]["id"]["S"].as_str().map(str::to_owned);
-            Ok(response.with(Page { records, next }))
+            Ok(response.with(self.parse_page(&result)?))
         })
     }
 

@@ -3,7 +3,7 @@
 use http::Method;
 use leasehold_engine::raw::Env;
 use leasehold_engine::{Error, Result};
-use leasehold_http::Response;
+use leasehold_http::{Response, parse_json};
 use leasehold_record::{Dated, Traffic};
 use serde_json::Value;
 
@@ -44,8 +44,8 @@ impl Table {
         let body = request.to_string().into();
         let call = Call { method: Method::POST, path: "/", headers: &headers, body, traffic };
         let response = self.connection.send(call).await?;
-        match serde_json::from_slice(&response.body) {
-            Ok(result @ Value::Object(_)) if response.status.is_success() => {
+        match parse_json(&response.body) {
+            result @ Value::Object(_) if response.status.is_success() => {
                 response.dated(Some(result))
             }
             _ if Failure::of(&response).code == "ConditionalCheckFailedException" => {

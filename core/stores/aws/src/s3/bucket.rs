@@ -18,6 +18,8 @@ const QUERY_ESCAPES: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 /// The objects of a page are read before the next is listed.
 const PAGE_SIZE: usize = 250;
+/// The most that S3 lists, even if the page size is ignored.
+const MAX_PAGE_SIZE: usize = 1000;
 
 pub(super) struct Bucket {
     pub(super) url: S3Url,
@@ -41,6 +43,15 @@ pub(super) struct Listed {
     /// Without the URL's prefix.
     pub(super) key: String,
     pub(super) last_modified: String,
+}
+
+impl Listing {
+    fn parse(xml: &[u8]) -> Option<Self> {
+        let mut listing: Self = quick_xml::de::from_reader(xml).ok()?;
+        listing.next_continuation_token.take_if(|_| !listing.is_truncated);
+        let is_complete = listing.is_truncated == listing.next_continuation_token.is_some();
+        (is_complete && listing.contents.len() <= MAX_PAGE_SIZE).then_some(listing)
+    }
 }
 
 impl Bucket {
@@ -119,11 +130,10 @@ impl Bucket {
         let call =
             Call { method: Method::GET, path: &path, headers: &[], body: Bytes::new(), traffic };
         let response = self.connection.send(call).await?;
-        let parsed = quick_xml::de::from_reader(&*response.body);
-        let (StatusCode::OK, Ok::<Listing, _>(mut listing)) = (response.status, parsed) else {
+        let parsed = Listing::parse(&response.body);
+        let (StatusCode::OK, Some(mut listing)) = (response.status, parsed) else {
             return Err(self.error(&response, "s3:ListBucket"));
         };
-        listing.next_continuation_token.take_if(|_| !listing.is_truncated);
         for object in &mut listing.contents {
             object.key = object.key.strip_prefix(&self.url.prefix).unwrap_or_default().to_owned();
         }
