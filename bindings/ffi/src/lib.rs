@@ -22,6 +22,9 @@
 mod completion_queue;
 mod error;
 mod features;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod fuzz;
 mod handle;
 mod id_table;
 mod lease;

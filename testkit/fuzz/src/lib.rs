@@ -15,8 +15,11 @@ pub type Target = fn(&str) -> bool;
 /// The targets, each with the name of its file in `testkit/fuzz/seeds`.
 pub const TARGETS: &[(&str, Target)] = &[
     ("config", config::parse),
+    ("credentials", credentials),
     ("cron", engine::cron),
+    ("message", leasehold_ffi::fuzz::message),
     ("password", url::password),
+    ("records", records),
     ("redis", leasehold_redis::fuzz::replies),
     ("redlock", leasehold_redis::redlock_fuzz::reply),
     ("sql", leasehold_sql::fuzz::row),
@@ -25,6 +28,29 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("values", values),
     ("zookeeper", leasehold_zookeeper::fuzz::nodes),
 ];
+
+/// The sources of credentials. The input's first word selects the parser.
+fn credentials(input: &str) -> bool {
+    match input.split_once(' ') {
+        Some(("kubeconfig", text)) => leasehold_kubernetes::fuzz::kubeconfig(text),
+        Some(("plugin", text)) => leasehold_kubernetes::fuzz::plugin_output(text),
+        Some(("profile", text)) => leasehold_aws::fuzz::profile(text),
+        Some(("pgpass", text)) => leasehold_sql::fuzz::password_file(text),
+        _ => false,
+    }
+}
+
+/// What other clients have stored or sent. The input's first word selects the parser.
+fn records(input: &str) -> bool {
+    match input.split_once(' ') {
+        Some(("record", text)) => leasehold_record::fuzz::record(text),
+        Some(("kubernetes", text)) => leasehold_kubernetes::fuzz::response(text),
+        Some(("aws", text)) => leasehold_aws::fuzz::response(text),
+        Some(("shedlock", text)) => leasehold_sql::fuzz::shedlock_row(text),
+        Some(("datagram", text)) => leasehold_sqlite::fuzz::datagram(text),
+        _ => false,
+    }
+}
 
 /// Durations, fencing headers and `traceparent` headers round-trip.
 fn values(input: &str) -> bool {

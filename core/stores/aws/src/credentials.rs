@@ -96,7 +96,7 @@ async fn read_settings(context: &Context, variable: &str, file: &str) -> String 
 }
 
 /// Returns the lines of a profile's sections with their headers, in lower case.
-fn lines_of_profile(text: &str, profile: &str) -> Vec<String> {
+pub(crate) fn lines_of_profile(text: &str, profile: &str) -> Vec<String> {
     let headers = [format!("[{profile}"), format!("[profile {profile}")];
     let mut is_inside = false;
     let mut lines = Vec::new();
@@ -112,7 +112,7 @@ fn lines_of_profile(text: &str, profile: &str) -> Vec<String> {
 }
 
 /// A profile in the URL overrides all variables.
-async fn of_profile(context: &Context, profile: &str) -> Result<Credential> {
+pub(crate) async fn of_profile(context: &Context, profile: &str) -> Result<Credential> {
     let files = DefaultCredentialProvider::builder().with_profile(profile).no_env();
     let files = files.no_web_identity().no_process().no_ecs().no_imds().build();
     if let Some(credential) = ask(context, files, "the profile").await? {

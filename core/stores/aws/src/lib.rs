@@ -11,6 +11,9 @@ mod credentials;
 #[cfg(feature = "dynamodb")]
 mod dynamodb;
 mod error;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod fuzz;
 mod options;
 mod probe;
 #[cfg(feature = "s3")]

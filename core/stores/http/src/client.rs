@@ -209,6 +209,20 @@ impl Drop for SilenceGuard<'_> {
 }
 
 impl Response {
+    /// Parses a fuzzer's input: a status, a space and the body.
+    #[cfg(feature = "fuzz")]
+    #[doc(hidden)]
+    pub fn from_fuzz_input(input: &str) -> Option<Self> {
+        let (status, body) = input.split_once(' ')?;
+        Some(Self {
+            status: status.parse().ok()?,
+            headers: HeaderMap::new(),
+            body: body.to_owned().into(),
+            sent: BootTime::default(),
+            received: BootTime::default(),
+        })
+    }
+
     /// Returns a header's value.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {

@@ -55,7 +55,7 @@ pub(crate) fn parse_output(program: &str, output: &[u8]) -> Option<(User, Option
     Some((user, expiry.map(Timestamp::as_second)))
 }
 
-fn command(plugin: &Section<'_>, endpoint: &Endpoint, trust: &Trust) -> Command {
+pub(crate) fn command(plugin: &Section<'_>, endpoint: &Endpoint, trust: &Trust) -> Command {
     let program = plugin.text("command").unwrap_or_default();
     let path = plugin.path("command").filter(|_| program.contains(std::path::is_separator));
     let mut command = Command::new(path.as_deref().unwrap_or(program));

@@ -18,11 +18,11 @@ use crate::access::{Access, Trust, User, bearer, variable};
 use crate::exec;
 
 /// The files of a configuration. The first one that defines a name wins.
-struct Kubeconfig(Vec<(PathBuf, Yaml)>);
+pub(crate) struct Kubeconfig(pub(crate) Vec<(PathBuf, Yaml)>);
 
 /// A context, cluster or user.
 pub(crate) struct Section<'a> {
-    file: &'a Path,
+    pub(crate) file: &'a Path,
     pub(crate) fields: &'a Yaml,
 }
 
@@ -67,7 +67,7 @@ pub(crate) fn current_context() -> Option<String> {
 }
 
 /// Returns the first document. The parser's own message may quote a token, so the error has only its position.
-fn parse_yaml(text: &str) -> Result<Yaml, String> {
+pub(crate) fn parse_yaml(text: &str) -> Result<Yaml, String> {
     let documents = YamlLoader::load_from_str(text).map_err(|error| {
         let position = error.marker();
         format!("invalid YAML at line {}, column {}", position.line(), position.col() + 1)
@@ -104,7 +104,7 @@ impl Kubeconfig {
         Ok(Self(files))
     }
 
-    fn section(&self, kind: &str, name: &str) -> Result<Section<'_>> {
+    pub(crate) fn section(&self, kind: &str, name: &str) -> Result<Section<'_>> {
         let list = format!("{kind}s");
         let all = self.0.iter().flat_map(|(file, document)| {
             let items = document[list.as_str()].as_vec().into_iter().flatten();
@@ -136,7 +136,7 @@ impl Section<'_> {
     }
 
     /// Returns what `FIELD-data` contains, or the file that `field` names.
-    async fn pem(&self, field: &str) -> Result<Option<Pem>> {
+    pub(crate) async fn pem(&self, field: &str) -> Result<Option<Pem>> {
         let data_field = format!("{field}-data");
         let Some(data) = self.text(&data_field) else {
             let Some(path) = self.path(field) else { return Ok(None) };

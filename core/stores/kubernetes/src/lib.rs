@@ -10,6 +10,9 @@ mod connection;
 mod diagnose;
 mod error;
 mod exec;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod fuzz;
 mod keys;
 mod kubeconfig;
 mod lease;

@@ -10,6 +10,9 @@ mod backend;
 mod clock;
 mod commit;
 mod cursor;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod fuzz;
 mod inspect;
 mod kv;
 mod local;

@@ -30,7 +30,7 @@ pub(super) async fn password(url: &SqlUrl, host: usize) -> Result<String> {
 }
 
 /// Returns the password of the first line that matches the host, port, database and user.
-fn find(content: &str, wanted: [&str; 4]) -> Option<String> {
+pub(super) fn find(content: &str, wanted: [&str; 4]) -> Option<String> {
     content.lines().filter(|line| !line.starts_with('#')).find_map(|mut line| {
         for value in wanted {
             let is_wildcard = line.starts_with("*:");

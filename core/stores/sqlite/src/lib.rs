@@ -9,6 +9,9 @@ mod columns;
 mod db;
 mod diagnose;
 mod file;
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub mod fuzz;
 mod kv;
 mod notify;
 mod schema;

@@ -206,13 +206,13 @@ async fn listen(receiver: Receiver, listener: Weak<dyn BackendListener>) {
 }
 
 /// Returns the entry's name if `message` is a key-value change message.
-fn parse_kv_change(message: &[u8]) -> Option<Name> {
+pub(super) fn parse_kv_change(message: &[u8]) -> Option<Name> {
     let name = message.strip_prefix(&[KV_CHANGE_TAG])?;
     Name::new(std::str::from_utf8(name).ok()?).ok()
 }
 
 /// Returns the notice if `message` is a hand-off message.
-fn parse_hand_off(message: &[u8]) -> Option<HandOffNotice> {
+pub(super) fn parse_hand_off(message: &[u8]) -> Option<HandOffNotice> {
     let message: &[u8; HANDOFF_LEN] = message.try_into().ok()?;
     if message[0] != HANDOFF_TAG {
         return None;

@@ -16,13 +16,13 @@ use crate::probe::Probe;
 
 pub(super) const PROBE_ID: &str = "probe/conditions";
 
-pub(super) struct DynamoDbBackend {
+pub(crate) struct DynamoDbBackend {
     pub(super) table: Table,
     probe: Probe,
 }
 
 impl DynamoDbBackend {
-    pub(super) fn new(url: &DynamoDbUrl, env: &Env) -> Result<Self> {
+    pub(crate) fn new(url: &DynamoDbUrl, env: &Env) -> Result<Self> {
         Ok(Self { table: Table::new(url, env)?, probe: Probe::new(url.options.endpoint.clone()) })
     }
 
@@ -59,7 +59,7 @@ impl DynamoDbBackend {
         self.probe.ensure_passed(|expected| self.put_probe(expected)).await
     }
 
-    fn parse_page(&self, result: &Value) -> Result<Page> {
+    pub(crate) fn parse_page(&self, result: &Value) -> Result<Page> {
         let items = result["Items"].as_array().ok_or_else(|| {
             Error::new(ErrorKind::StoreFailed, "the response to dynamodb:Scan has no list of items")
         })?;

@@ -1,6 +1,6 @@
 //! The DynamoDB store. Each record is an item, and its version is the id of its last write.
 
-mod backend;
+pub(crate) mod backend;
 mod diagnose;
 mod table;
 mod url;

@@ -30,7 +30,7 @@ pub(super) struct Bucket {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Listing {
+pub(crate) struct Listing {
     #[serde(default)]
     pub(super) contents: Vec<Listed>,
     is_truncated: bool,
@@ -46,7 +46,7 @@ pub(super) struct Listed {
 }
 
 impl Listing {
-    fn parse(xml: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(xml: &[u8]) -> Option<Self> {
         let mut listing: Self = quick_xml::de::from_reader(xml).ok()?;
         listing.next_continuation_token.take_if(|_| !listing.is_truncated);
         let is_complete = listing.is_truncated == listing.next_continuation_token.is_some();

@@ -1,7 +1,7 @@
 //! The S3 store. Each record is an object, and its version is the ETag.
 
 mod backend;
-mod bucket;
+pub(crate) mod bucket;
 mod diagnose;
 mod keys;
 mod url;

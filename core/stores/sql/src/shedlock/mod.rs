@@ -5,7 +5,7 @@
 //! because ShedLock remembers which ones exist.
 
 pub(super) mod diagnose;
-mod row;
+pub(super) mod row;
 mod statements;
 mod store;
 pub(super) mod table;

@@ -18,15 +18,15 @@ pub(super) const MARKER: &str = " leasehold:";
 /// Leaves room for the rest of `locked_by` within its 255 characters.
 const MAX_HOST_CHARS: usize = 190;
 
-pub(super) fn locked_by(client: &ClientInfo, attempt: AttemptId) -> String {
+pub(crate) fn locked_by(client: &ClientInfo, attempt: AttemptId) -> String {
     format!("{:.MAX_HOST_CHARS$}:{}{MARKER}{}", client.host, client.pid, attempt.to_hex())
 }
 
-pub(super) struct ShedLockRow {
+pub(crate) struct ShedLockRow {
     pub(super) name: String,
     /// The last holder's attempt, unless it is a ShedLock client or has released the lock.
-    pub(super) attempt: Option<AttemptId>,
-    pub(super) client_info: Arc<ClientInfo>,
+    pub(crate) attempt: Option<AttemptId>,
+    pub(crate) client_info: Arc<ClientInfo>,
     /// When the lock was last taken, since the epoch, or 0 if that is unknown.
     pub(super) locked_at_us: i64,
     /// Zero if the lock is free.
@@ -34,7 +34,7 @@ pub(super) struct ShedLockRow {
 }
 
 impl ShedLockRow {
-    pub(super) fn parse_all(rows: Vec<Row>) -> Result<Vec<Self>> {
+    pub(crate) fn parse_all(rows: Vec<Row>) -> Result<Vec<Self>> {
         rows.into_iter().map(|row| Self::parse(row).ok_or_else(unexpected_row)).collect()
     }
 
