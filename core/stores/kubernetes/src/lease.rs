@@ -108,10 +108,12 @@ fn mirror_holders(spec: &mut Value, record: &Record) {
         if let Some(previous) = previous.filter(|it| it.as_second() >= renewed / MICROS_PER_SECOND)
         {
             renewed = renewed.max(previous.as_microsecond());
-            seconds = seconds.max(spec["leaseDurationSeconds"].as_u64().unwrap_or_default() + 1);
+            let previous_seconds = spec["leaseDurationSeconds"].as_u64().unwrap_or_default();
+            seconds = seconds.max(previous_seconds.saturating_add(1));
         }
     } else {
-        let transitions = spec["leaseTransitions"].as_i64().map_or(0, |count| count + 1);
+        let transitions =
+            spec["leaseTransitions"].as_i64().map_or(0, |count| count.saturating_add(1));
         spec["leaseTransitions"] = (transitions % i64::from(i32::MAX)).into();
         spec["acquireTime"] = micro_time(renewed);
         spec["holderIdentity"] = holders.into();
