@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::sys::{Directory, boot_id, fork};
-use leasehold_engine::raw::{BootTime, Clock, Timestamp};
+use leasehold_engine::raw::{BootTime, Env, Timestamp};
 use leasehold_engine::{Error, Result};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
@@ -36,7 +36,7 @@ const LOCK_SPIN_ATTEMPTS: u32 = 8;
 /// A database file and this client's access to it.
 pub(super) struct Db {
     path: PathBuf,
-    clock: Arc<dyn Clock>,
+    pub(super) env: Env,
     /// The side file whose exclusive lock is held during each transaction.
     writer_lock: Mutex<Option<LockFile>>,
     open: ConnectionSlot,
@@ -97,11 +97,11 @@ impl Blocking<'_> {
 static CONNECTIONS: Mutex<Vec<Weak<Mutex<Option<OpenDb>>>>> = Mutex::new(Vec::new());
 
 impl Db {
-    pub(super) fn new(path: &Path, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(super) fn new(path: &Path, env: Env) -> Arc<Self> {
         fork::before_fork(close_all);
         let db = Arc::new(Self {
             path: path.to_owned(),
-            clock,
+            env,
             writer_lock: Mutex::default(),
             open: ConnectionSlot::default(),
             boot: Mutex::default(),
@@ -243,19 +243,21 @@ impl Db {
         let busy_timeout = if wait.is_allowed() { REQUEST_TIMEOUT } else { Duration::ZERO };
         let open = self.ensure_open(&mut slot, busy_timeout)?;
         open.connection.busy_timeout(busy_timeout)?;
-        let now = self.clock.now();
+        let now = self.env.now();
         if now >= open.sweep_at {
             open.sweep_at = now + Duration::from_nanos(STALE_ROW_RETENTION_NS);
             match sweep(&open.connection, now) {
                 // The sweep is optional, so it must not fail the request when the disk is full.
                 Err(cause) if !is_full(&cause) => return Err(cause.into()),
-                Err(error) => tracing::warn!(%error, "could not delete expired records"),
+                Err(error) => {
+                    self.env.log(move || tracing::warn!(%error, "could not delete expired records"))
+                }
                 Ok(()) => {}
             }
         }
         let transact = || {
             in_transaction(&open.connection, |connection| {
-                operation(&mut SqliteTransaction(connection, None), self.clock.timestamp())
+                operation(&mut SqliteTransaction(connection, None), self.env.timestamp())
             })
         };
         match transact() {
@@ -287,7 +289,8 @@ impl Db {
                 None
             };
             if let Some(warning) = warning {
-                tracing::warn!(path = %self.path.display(), "{warning}");
+                let path = self.path.clone();
+                self.env.log(move || tracing::warn!(path = %path.display(), "{warning}"));
                 *slot = None;
             }
         }
@@ -343,7 +346,7 @@ impl Db {
         self.may_be_planted.store(may_be_planted, Ordering::Release);
         open.index.check(&self.path)?;
         let boot = in_transaction(&open.connection, |connection| {
-            init_schema(connection, &location, boot, self.clock.now())
+            init_schema(connection, &location, boot, self.env.now())
         })?;
         *lock(&self.boot) = Some(BootLock::join(&location, &boot)?);
         Ok(open)

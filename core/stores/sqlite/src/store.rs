@@ -53,7 +53,7 @@ impl SqliteStore {
         let mut capabilities = Capabilities::of_queue_store("sqlite", true, FaultTolerance::ALL);
         capabilities.readable_clock = false;
         let inner = Inner {
-            db: Db::new(path, env.clock()),
+            db: Db::new(path, env.clone()),
             notifier: Notifier::new(path, env.clone()),
             worker: Worker::default(),
             listener: OnceLock::new(),
@@ -190,12 +190,18 @@ impl Inner {
                 Ok(())
             });
             if let Err(error) = result {
-                tracing::warn!(%error, "cannot release a dead waiter's lease; it will expire");
+                inner.warn_of_dead_waiter(error);
             }
         });
         if let Err(error) = queued {
-            tracing::warn!(%error, "cannot release a dead waiter's lease; it will expire");
+            this.warn_of_dead_waiter(error);
         }
+    }
+
+    fn warn_of_dead_waiter(&self, error: Error) {
+        self.db.env.log(move || {
+            tracing::warn!(%error, "cannot release a dead waiter's lease; it will expire");
+        });
     }
 
     /// Returns the channel for `requests`, or 0 if none of them waits.
