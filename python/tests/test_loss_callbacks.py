@@ -107,6 +107,14 @@ def test_callback_can_wait_for_another_callback(client: leasehold.Client) -> Non
     assert first.wait(2 * TIMEOUT), "the first callback blocked the second"
 
 
+def test_any_number_of_callbacks_may_block(client: leasehold.Client) -> None:
+    leases = [client.lock(f"a{number}", max_hold=0.1).acquire() for number in range(150)]
+    all_running = threading.Barrier(len(leases) + 1)
+    for lease in leases:
+        lease.on_lost(lambda _: all_running.wait())
+    all_running.wait(TIMEOUT)
+
+
 def test_async_callback_runs_as_task(client: leasehold.Client, run: Runner) -> None:
     async def main() -> None:
         done: asyncio.Queue[LostReason] = asyncio.Queue()

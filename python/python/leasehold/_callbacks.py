@@ -28,8 +28,6 @@ from leasehold.records import LostReason
 
 _T = TypeVar("_T")
 
-#: The most callbacks that run concurrently in threads.
-_MAX_THREADS = 100
 _MAX_IDLE_THREADS = 2
 
 
@@ -66,29 +64,29 @@ class Dispatcher:
 
 
 class ThreadDispatcher(Dispatcher):
-    """Runs callbacks in a leader/followers pool, so that one callback may wait for another."""
+    """Runs callbacks in a leader/followers pool, so that one callback may wait for another.
+
+    The pool is unbounded, because callbacks that block must not delay a loss or a warning.
+    """
 
     def __init__(self) -> None:
         super().__init__()
         self._leader = original(_thread, "allocate_lock")()
         self._pending: deque[int] = deque()
-        # Lists serve as counters, because append and pop are atomic.
+        # A list serves as the counter, because append and pop are atomic.
         self._idle: list[None] = []
-        self._threads: list[None] = []
         self._start_thread()
 
     def _start_thread(self) -> None:
         start_native_thread(self._run, "leasehold-callbacks")
 
     def _run(self) -> None:
-        self._threads.append(None)
         while len(self._idle) < _MAX_IDLE_THREADS:
             self._idle.append(None)
             with self._leader:
                 self._idle.pop()
                 listener = self._next_listener()
-            may_grow = len(self._threads) < _MAX_THREADS and not _lifecycle.child_is_exiting
-            if may_grow and not self._idle:
+            if not self._idle and not _lifecycle.child_is_exiting:
                 # If no thread can be started, the next callback waits for this one.
                 with contextlib.suppress(RuntimeError):
                     self._start_thread()
@@ -99,7 +97,6 @@ class ThreadDispatcher(Dispatcher):
                 threading.excepthook(threading.ExceptHookArgs(details))
                 del details
             del listener
-        self._threads.pop()
 
     def _next_listener(self) -> Listener:
         while True:
