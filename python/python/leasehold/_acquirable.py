@@ -6,8 +6,10 @@ lease. Cancelling also releases a lease that was granted, so an interrupt leaves
 
 from __future__ import annotations
 
+import itertools
 import sys
 import threading
+import weakref
 from abc import abstractmethod
 from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
@@ -41,6 +43,13 @@ _L = TypeVar("_L", bound=_LeaseBase)
 #: Above this many unreleased leases, a lock object stops tracking the lost ones.
 _MAX_TRACKED = 1024
 
+#: Orders the starts of attempts and their refusals.
+_sequence = itertools.count(1)
+
+#: The thread or task that runs a call, and for a coroutine also the one that created it. They
+#: differ under ``asyncio.shield``, and under ``asyncio.wait_for`` before Python 3.12.
+_Callers = tuple[object, ...]
+
 
 class _Acquirable(ContextManager, Generic[_L]):
     """The base class of everything that can be acquired. ``_L`` is the type of its lease.
@@ -48,15 +57,17 @@ class _Acquirable(ContextManager, Generic[_L]):
     ``__exit__`` and ``__aexit__`` are native: see ``src/context_manager.rs``.
     """
 
-    __slots__ = ("_acquired", "_entries", "_name", "_source", "_targets")
+    __slots__ = ("_acquired", "_entries", "_name", "_refusals", "_source", "_targets")
 
     def __init__(self, source: Source, name: str, targets: Sequence[Target]) -> None:
         self._source = source
         self._name = name
         self._targets = targets
         self._entries: list[Entry] = []
-        # The leases from acquire(), oldest first, each with the thread or task that acquired it.
-        self._acquired: dict[_LeaseBase, object] = {}
+        # The leases from acquire(), oldest first, each with its callers and its attempt's start.
+        self._acquired: dict[_LeaseBase, tuple[_Callers, int]] = {}
+        # When each thread or task last failed to acquire.
+        self._refusals: dict[weakref.ref[object], int] = {}
 
     @abstractmethod
     def _send(self, try_only: bool, wait: str | None) -> Operation:
@@ -102,24 +113,27 @@ class _Acquirable(ContextManager, Generic[_L]):
             working
         """
         limit = _wait_limit(blocking, timeout)
+        callers = (current_caller(),)
+        started = next(_sequence)
         operation = self._start(not blocking, limit)
         try:
-            return self._track(self._wait(operation, blocking))
+            return self._track(self._wait(operation, blocking), callers, started)
         except BaseException as error:
             operation.cancel()
+            self._record_refusal(callers)
             if limit is not None and isinstance(error, LockTimeout):
                 return None
             raise
 
     @overload
-    async def acquire_async(self, blocking: Literal[True] = True) -> _L: ...
+    def acquire_async(self, blocking: Literal[True] = True) -> Coroutine[Any, Any, _L]: ...
     @overload
-    async def acquire_async(
+    def acquire_async(
         self, blocking: bool = True, timeout: Duration | None = -1
-    ) -> _L | None: ...
-    async def acquire_async(
+    ) -> Coroutine[Any, Any, _L | None]: ...
+    def acquire_async(
         self, blocking: bool = True, timeout: Duration | None = -1
-    ) -> _L | None:
+    ) -> Coroutine[Any, Any, _L | None]:
         """Like ``acquire``, for asyncio. If it is cancelled, the lock is not held.
 
         Examples:
@@ -129,14 +143,22 @@ class _Acquirable(ContextManager, Generic[_L]):
             >>> asyncio.run(main())
             released
         """
+        return self._acquire_async(blocking, timeout, current_caller())
+
+    async def _acquire_async(
+        self, blocking: bool, timeout: Duration | None, creator: object
+    ) -> _L | None:
         limit = _wait_limit(blocking, timeout)
+        callers = (current_caller(), creator)
+        started = next(_sequence)
         operation = self._start(not blocking, limit)
         try:
             _blocked_loop.track(operation, self._source._store_id, self._targets)
             await wait_async(operation)
-            return self._track(self._take(operation))
+            return self._track(self._take(operation), callers, started)
         except BaseException as error:
             operation.cancel()
+            self._record_refusal(callers)
             if limit is not None and isinstance(error, LockTimeout):
                 return None
             raise
@@ -145,12 +167,13 @@ class _Acquirable(ContextManager, Generic[_L]):
         """Releases the lease that the calling thread or task acquired last through this object.
 
         If the caller has none, releases the oldest one, so another thread may release a lock.
+        A caller that has failed to acquire cannot release a lease that was held or awaited then.
 
         Returns:
             The outcome of the release.
 
         Raises:
-            RuntimeError: This object has no lease from ``acquire()``.
+            RuntimeError: This object has no lease from ``acquire()`` that the caller may release.
             LockLost: The lease was lost. It is not raised while another exception is being handled.
 
         Examples:
@@ -159,12 +182,15 @@ class _Acquirable(ContextManager, Generic[_L]):
             >>> print(lock.release())
             released
         """
-        lease = self._untrack()
+        lease = self._untrack((current_caller(),))
         return _raise_if_lost(lease, lease.release())
 
-    async def release_async(self) -> ReleaseStatus:
+    def release_async(self) -> Coroutine[Any, Any, ReleaseStatus]:
         """Like ``release``, for asyncio."""
-        lease = self._untrack()
+        return self._release_async(current_caller())
+
+    async def _release_async(self, creator: object) -> ReleaseStatus:
+        lease = self._untrack((current_caller(), creator))
         return _raise_if_lost(lease, await lease.release_async())
 
     def __enter__(self) -> _L:
@@ -275,29 +301,52 @@ class _Acquirable(ContextManager, Generic[_L]):
         for entry in self._entries.copy():
             if entry.operation is operation:
                 self._entries.remove(entry)
+        self._record_refusal((current_caller(),))
 
-    def _track(self, lease: _L | None) -> _L | None:
+    def _record_refusal(self, callers: _Callers) -> None:
+        for caller in callers:
+            # The entry is removed when the thread or task is collected.
+            self._refusals[weakref.ref(caller, self._refusals.pop)] = next(_sequence)
+
+    def _track(self, lease: _L | None, callers: _Callers, started: int) -> _L | None:
         if lease is None:
+            self._record_refusal(callers)
             return None
-        caller, is_full = current_caller(), len(self._acquired) >= _MAX_TRACKED
+        caller = callers[0]
+        is_full = len(self._acquired) >= _MAX_TRACKED
         # Other threads may change the dictionary, so iterate over a copy.
-        for old, acquirer in self._acquired.copy().items():
-            is_obsolete = old._released or (acquirer is caller and old._ended_normally())
+        for old, (acquirers, _) in self._acquired.copy().items():
+            is_obsolete = old._released or (caller in acquirers and old._ended_normally())
             if is_obsolete or (is_full and not old._native.any_held()):
                 self._acquired.pop(old, None)
-        self._acquired[lease] = caller
+        self._acquired[lease] = (callers, started)
         lease._delivered = True
         _scope.record_acquirer(lease, caller)
         return lease
 
-    def _own_leases(self) -> list[_LeaseBase]:
+    def _leases_of(self, caller: object) -> list[_LeaseBase]:
         """Returns the caller's unreleased leases from ``acquire()``, newest first."""
-        caller, tracked = current_caller(), reversed(self._acquired.copy().items())
-        return [lease for lease, acquirer in tracked if acquirer is caller and not lease._released]
+        return [
+            lease
+            for lease, (acquirers, _) in reversed(self._acquired.copy().items())
+            if caller in acquirers and not lease._released
+        ]
 
-    def _untrack(self) -> _LeaseBase:
-        others = (it for it in self._acquired.copy() if not (it._released or it._ended_normally()))
-        for lease in (*self._own_leases(), *others):
+    def _untrack(self, callers: _Callers) -> _LeaseBase:
+        for caller in callers:
+            for lease in self._leases_of(caller):
+                if self._acquired.pop(lease, None) is not None:
+                    return lease
+        refused = max(self._refusals.get(weakref.ref(caller), 0) for caller in callers)
+        for lease, (_, started) in self._acquired.copy().items():
+            if lease._released or lease._ended_normally():
+                continue
+            # The attempt's start counts, because a refusal can arrive before the holder's grant.
+            if started < refused:
+                raise RuntimeError(
+                    f"cannot release lock {self._name!r}: this thread or task failed to acquire "
+                    "it, and another one holds it; release only after acquire() has succeeded"
+                )
             if self._acquired.pop(lease, None) is not None:
                 return lease
         raise RuntimeError(
@@ -308,7 +357,8 @@ class _Acquirable(ContextManager, Generic[_L]):
         if self._entries or any(lease._native.any_held() for lease in self._acquired.copy()):
             raise TypeError(f"cannot pickle {self!r} while it is held: use lease.detach()")
         slots = (slot for base in type(self).__mro__ for slot in getattr(base, "__slots__", ()))
-        state = {slot: getattr(self, slot) for slot in slots} | {"_entries": [], "_acquired": {}}
+        state = {slot: getattr(self, slot) for slot in slots}
+        state |= {"_entries": [], "_acquired": {}, "_refusals": {}}
         return _allocate, (type(self),), (None, state)
 
     def __repr__(self) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from leasehold import _protocol, _scope, _tracing
-from leasehold._acquirable import _Acquirable
+from leasehold._acquirable import _Acquirable, current_caller
 from leasehold._entry import Entry
 from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import call, call_async
@@ -110,7 +110,7 @@ class Lock(_Acquirable[Lease]):
         for entry in self._entries[::-1]:
             if entry.is_callers() and not entry.lease._released:
                 return entry.lease, entry
-        return next(iter(self._own_leases()), None), None
+        return next(iter(self._leases_of(current_caller())), None), None
 
 
 class DetachedLease(_Acquirable[Lease]):

@@ -91,7 +91,7 @@ class SagaStep:
 
 @dataclass(frozen=True, slots=True)
 class SagaStatus:
-    """A snapshot of one saga."""
+    """A snapshot of one saga. It is true only if the saga is completed."""
 
     #: The id with which it was started.
     id: str
@@ -110,6 +110,9 @@ class SagaStatus:
     # They are decoded on demand, so that one unreadable saga does not fail a listing.
     _record: records.SagaStatus = field(repr=False)
     _codec: Codec = field(repr=False, compare=False)
+
+    def __bool__(self) -> bool:
+        return self.state is records.SagaState.COMPLETED
 
     @property
     def input(self) -> Any:
@@ -162,6 +165,7 @@ class Saga:
     def run(self, id: str, input: object = None) -> SagaStatus:
         """Runs the saga ``id`` until it is completed, compensated or failed.
 
+        A step's error is not raised, so test the result: it is true only if the saga is completed.
         If the id exists, it waits until no other process runs that saga, and then continues it or
         returns its outcome.
 
