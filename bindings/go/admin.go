@@ -53,9 +53,14 @@ func (r RequestRelease) spec(name string) releaseRequestSpec {
 }
 
 // RequestRelease asks a lock's first 100 holders to release it, and waits for the grace period at most. A holder
-// receives the request through [Lease.ReleaseRequests], and may ignore it.
+// receives the request through [Lease.ReleaseRequests], and may ignore it. The error is then [ErrStillHeld], and the
+// result names the holder.
 func (a admin) RequestRelease(ctx context.Context, name string, r RequestRelease) (RequestReleaseResult, error) {
-	return call(ctx, a.handle, msgRequestRelease{Request: r.spec(name)})
+	result, err := call(ctx, a.handle, msgRequestRelease{Request: r.spec(name)})
+	if err == nil && result.Status == RequestReleaseStatusStillHeld {
+		return result, ErrStillHeld
+	}
+	return result, err
 }
 
 // Events returns the events of all locks from this call on, until the client is closed.

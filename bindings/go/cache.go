@@ -38,6 +38,7 @@ type CacheConfig struct {
 // An encoded value has at most 60 KiB. Reuse the cache, because it owns the entries in memory.
 type Cache[V any] struct {
 	handle *native.Handle
+	name   string
 	codec  Codec
 }
 
@@ -56,7 +57,7 @@ func NewCache[V any](client *Client, name string, c CacheConfig) (*Cache[V], err
 	if err != nil {
 		return nil, err
 	}
-	return &Cache[V]{handle, codecOrDefault(c.Codec)}, nil
+	return &Cache[V]{handle, name, codecOrDefault(c.Codec)}, nil
 }
 
 // GetOrCompute returns the cached value, or else calls load and caches its result. [ErrAbsent] from load is
@@ -94,7 +95,7 @@ func (c *Cache[V]) beginLoad(ctx context.Context, key string, begin msgCacheBegi
 	defer miss.Free()
 	lease, err := acquire(ctx, miss, begin)
 	if !errors.Is(err, ErrBusy) {
-		return lease, nil, err
+		return lease, nil, forLock(c.name, err)
 	}
 	entry, err := call(ctx, miss, msgCacheLoaded{})
 	return nil, &entry, err
@@ -126,7 +127,7 @@ func (c *Cache[V]) refresh(ctx context.Context, lease *Lease, load func(context.
 func (c *Cache[V]) WriteThrough(ctx context.Context, key string, write func(context.Context) (V, error)) (value V, err error) {
 	lease, err := acquire(ctx, c.handle, msgCacheBeginWrite{Key: key})
 	if err != nil {
-		return value, err
+		return value, forLock(c.name, err)
 	}
 	return c.produce(ctx, lease, write)
 }

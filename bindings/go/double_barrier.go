@@ -26,7 +26,7 @@ func (b *DoubleBarrier) Enter(ctx context.Context) (*BarrierMember, error) {
 	ctx, m.Lock.Options.Wait = b.lock.boundWait(ctx)
 	lease, err := acquire(ctx, b.lock.handle, m)
 	if err != nil {
-		return nil, err
+		return nil, forLock(b.lock.name, err)
 	}
 	return &BarrierMember{lease, b.lock}, nil
 }

@@ -33,7 +33,7 @@ func (e *Election) TryCampaign(ctx context.Context, value []byte) (*Leadership, 
 func (e *Election) campaign(ctx context.Context, m msgCampaign) (*Leadership, error) {
 	lease, err := acquire(ctx, e.lock.handle, m)
 	if err != nil {
-		return nil, err
+		return nil, forLock(e.lock.name, err)
 	}
 	return &Leadership{lease}, nil
 }

@@ -3,6 +3,7 @@ package leasehold
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"leasehold/internal/native"
@@ -52,13 +53,29 @@ var (
 	ErrNotFound = errors.New("leasehold: not found")
 	// ErrAbsent is what a cache's loader returns if the source has no value. The cache stores and returns it.
 	ErrAbsent = errors.New("leasehold: the source has no value")
+	// ErrRateLimited is returned if a [RateLimiter] denies a request. The decision says when to retry.
+	ErrRateLimited = errors.New("leasehold: the rate limit is exceeded")
+	// ErrStillHeld is returned if a holder has not followed a release request within its grace period.
+	ErrStillHeld = errors.New("leasehold: the lock is still held")
+	// ErrSagaCompensated means that an action of a saga has failed, and its steps were undone.
+	ErrSagaCompensated = errors.New("leasehold: the saga was compensated")
+	// ErrSagaFailed means that a compensation has failed too. Fix the cause, and call [Saga.Retry].
+	ErrSagaFailed = errors.New("leasehold: the saga has failed")
 )
+
+// callResults are the errors that state the result of one call.
+var callResults = []error{
+	ErrBusy, ErrNotFound, ErrAbsent, ErrRateLimited, ErrStillHeld, ErrSagaCompensated, ErrSagaFailed,
+}
 
 // Error is an error from leasehold.
 type Error struct {
 	Code Code `json:"code"`
 	// Message says what failed, without the causes.
 	Message string `json:"message"`
+	// Lock is the name of the lock that was lost, or of the lock, election, barrier, service or cache that a call
+	// failed to acquire. A multi-lock's names are separated by ", ". It is empty for other errors.
+	Lock string `json:"lock,omitzero"`
 	// Retryable reports whether the same call may succeed later.
 	Retryable bool `json:"retryable"`
 	// Reason says why the lease was lost, if the error reports a loss.
@@ -94,7 +111,7 @@ func isResultOfAnotherCall(cause error) bool {
 	if own, ok := errors.AsType[*Error](cause); ok {
 		return own.Code != ErrLockLost
 	}
-	return errors.Is(cause, ErrBusy) || errors.Is(cause, ErrNotFound) || errors.Is(cause, ErrAbsent)
+	return slices.ContainsFunc(callResults, func(result error) bool { return errors.Is(cause, result) })
 }
 
 func cancelled(ctx context.Context) error {
@@ -114,6 +131,14 @@ func fromNative(err error) error {
 		return err
 	}
 	return decoded
+}
+
+// forLock sets the Lock of an error that the caller has just received from the core.
+func forLock(name string, err error) error {
+	if own, ok := err.(*Error); ok {
+		own.Lock = name
+	}
+	return err
 }
 
 // found turns a missing result into [ErrNotFound].

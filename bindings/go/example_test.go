@@ -111,12 +111,12 @@ func ExampleRateLimiter() {
 	}
 	for range 3 {
 		decision, err := limiter.TryAcquire(context.Background(), 1)
-		fmt.Println(decision.Allowed, err)
+		fmt.Println(decision.Remaining, err)
 	}
 	// Output:
-	// true <nil>
-	// true <nil>
-	// false <nil>
+	// 1 <nil>
+	// 0 <nil>
+	// 0 leasehold: the rate limit is exceeded
 }
 
 func ExampleCache() {
@@ -158,10 +158,12 @@ func ExampleSaga() {
 		log.Fatal(err)
 	}
 	status, err := saga.Run(context.Background(), "order-1", Order{Item: "lamp"})
-	fmt.Println(status.State, err)
+	if errors.Is(err, leasehold.ErrSagaCompensated) {
+		fmt.Println("failed to", status.FailedStep)
+	}
 	// Output:
 	// returning the lamp to shelf 7
-	// compensated <nil>
+	// failed to charge
 }
 
 func ExampleTestStore() {

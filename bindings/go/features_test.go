@@ -115,8 +115,8 @@ func TestPermanentErrorAfterATimeoutIsNotRetried(t *testing.T) {
 		<-ctx.Done()
 		return nil, leasehold.Permanent(errors.New("declined"))
 	}
-	config := leasehold.SagaConfig[int]{Steps: []leasehold.SagaStep[int]{step}}
-	must(must(leasehold.NewSaga(connect(t, memoryURL()), "a", config)).Run(t.Context(), "1", 0))
+	_, err := newSaga(connect(t, memoryURL()), step).Run(t.Context(), "1", 0)
+	expectError(t, err, leasehold.ErrSagaCompensated)
 	expect(t, attempts, 1)
 }
 

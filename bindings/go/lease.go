@@ -191,7 +191,7 @@ func (l *Lease) Release() (ReleaseStatus, error) {
 		return status, loss
 	}
 	// Only the store knew of it.
-	return status, &Error{Code: ErrLockLost, Message: fmt.Sprintf("the lease of lock %q was lost", l.Name())}
+	return status, &Error{Code: ErrLockLost, Lock: l.Name(), Message: fmt.Sprintf("the lease of lock %q was lost", l.Name())}
 }
 
 // ReleaseRequests returns the requests to release this lease, including earlier ones that are still in

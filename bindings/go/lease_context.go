@@ -54,7 +54,7 @@ func lossOf(lease *native.Lease) error {
 	handle := lease.Handle()
 	defer handle.Free()
 	if loss := infallible(handle, msgLostError{}); loss != nil {
-		return loss
+		return forLock(lease.Name(), loss)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package leasehold
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 
 	"leasehold/internal/native"
@@ -36,6 +37,8 @@ func (l *Lock) Name() string { return l.name }
 //
 // The context of fn is cancelled if the lease ends, and when fn returns. The error is that of
 // [Lock.Acquire] or of fn. If the lease was lost, it matches [ErrLockLost], even if fn has succeeded.
+//
+// If fn takes other locks, the Lock of an [Error] says which one timed out. To skip a busy lock, use [Lock.TryWith].
 func (l *Lock) With(ctx context.Context, fn func(context.Context, *Lease) error) error {
 	lease, err := l.Acquire(ctx)
 	if err != nil {
@@ -44,13 +47,28 @@ func (l *Lock) With(ctx context.Context, fn func(context.Context, *Lease) error)
 	return lease.run(ctx, func(ctx context.Context) error { return fn(ctx, lease) })
 }
 
+// TryWith is like [Lock.With], but skips fn if the lock is busy, and reports whether it acquired the lock.
+//
+// A skip is no error, so it cannot be confused with an [ErrBusy] or an [ErrLockTimeout] that fn returns.
+func (l *Lock) TryWith(ctx context.Context, fn func(context.Context, *Lease) error) (acquired bool, err error) {
+	lease, err := l.TryAcquire(ctx)
+	if errors.Is(err, ErrBusy) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, lease.run(ctx, func(ctx context.Context) error { return fn(ctx, lease) })
+}
+
 // Acquire waits for the lock. Release the lease on every path, or use [Lock.With].
 //
 // The context limits only the wait: the lease outlives it. If the wait or the context's deadline expires, the
 // error is [ErrLockTimeout], or [ErrStoreUnavailable] during an outage.
 func (l *Lock) Acquire(ctx context.Context) (*Lease, error) {
 	if l.isAdaptive {
-		return acquire(ctx, l.handle, msgAcquireAdaptive{Lock: l.lockSpec()})
+		lease, err := acquire(ctx, l.handle, msgAcquireAdaptive{Lock: l.lockSpec()})
+		return lease, forLock(l.name, err)
 	}
 	ctx, wait := l.boundWait(ctx)
 	return l.acquire(ctx, native.LockCall{Wait: wait})
@@ -66,7 +84,8 @@ func (l *Lock) acquire(ctx context.Context, call native.LockCall) (lease *Lease,
 	if call.Options, err = parsedOptions(l.spec); err != nil {
 		return nil, err
 	}
-	return awaitLease(ctx, l.handle, func(h *native.Handle) (native.Operation, error) { return h.Lock(call) })
+	lease, err = awaitLease(ctx, l.handle, func(h *native.Handle) (native.Operation, error) { return h.Lock(call) })
+	return lease, forLock(l.name, err)
 }
 
 func (l *Lock) boundWait(ctx context.Context) (context.Context, string) {

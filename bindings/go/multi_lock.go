@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -62,7 +63,7 @@ func (c *Client) TryAcquireEach(ctx context.Context, locks ...*Lock) ([]TryResul
 	for i, result := range each {
 		switch {
 		case result.Error != nil:
-			results[i].Err = result.Error
+			results[i].Err = forLock(locks[i].name, result.Error)
 		case result.Part == nil:
 			results[i].Err = ErrBusy
 		default:
@@ -78,10 +79,18 @@ func (c *Client) acquireAll(ctx context.Context, locks []*Lock, m msgAcquireAll)
 	}
 	all, err := acquire(ctx, c.handle, m)
 	if err != nil {
-		return nil, err
+		return nil, forLock(joinNames(locks), err)
 	}
 	all.split()
 	return &MultiLease{all}, nil
+}
+
+func joinNames(locks []*Lock) string {
+	names := make([]string, len(locks))
+	for i, lock := range locks {
+		names[i] = lock.name
+	}
+	return strings.Join(names, ", ")
 }
 
 func (c *Client) specsOf(locks []*Lock) ([]lockSpec, error) {

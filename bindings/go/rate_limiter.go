@@ -48,9 +48,10 @@ func (c *Client) RateLimiter(name string, r Rate) (*RateLimiter, error) {
 	return &RateLimiter{handle}, nil
 }
 
-// TryAcquire takes weight permits if they are all available. A denial is a decision, and not an error.
+// TryAcquire takes weight permits if they are all available. Otherwise it returns [ErrRateLimited], and a
+// decision that says when to retry.
 func (l *RateLimiter) TryAcquire(ctx context.Context, weight int64) (RateDecision, error) {
-	return call(ctx, l.handle, msgRateLimiterTryAcquire{Weight: weight})
+	return requireAllowed(call(ctx, l.handle, msgRateLimiterTryAcquire{Weight: weight}))
 }
 
 // Acquire waits until it has taken weight permits. It fails with [ErrLockTimeout] as soon as they cannot be
@@ -62,10 +63,17 @@ func (l *RateLimiter) Acquire(ctx context.Context, weight int64) (RateDecision, 
 
 // Peek is like [RateLimiter.TryAcquire], but takes nothing.
 func (l *RateLimiter) Peek(ctx context.Context, weight int64) (RateDecision, error) {
-	return call(ctx, l.handle, msgRateLimiterPeek{Weight: weight})
+	return requireAllowed(call(ctx, l.handle, msgRateLimiterPeek{Weight: weight}))
 }
 
 // Reset frees all permits, for example after a successful login. It never fails open.
 func (l *RateLimiter) Reset(ctx context.Context) error {
 	return command(ctx, l.handle, msgRateLimiterReset{})
+}
+
+func requireAllowed(decision RateDecision, err error) (RateDecision, error) {
+	if err == nil && !decision.Allowed {
+		return decision, ErrRateLimited
+	}
+	return decision, err
 }

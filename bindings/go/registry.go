@@ -41,7 +41,7 @@ func (s *Service) Register(ctx context.Context, instance Instance) (*Registratio
 		TTL: optionalSeconds(instance.TTL), Wait: wait,
 	})
 	if err != nil {
-		return nil, err
+		return nil, forLock(s.name, err)
 	}
 	return &Registration{lease}, nil
 }

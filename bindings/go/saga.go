@@ -48,7 +48,8 @@ func NewSaga[Input any](client *Client, name string, c SagaConfig[Input]) (*Saga
 	return &Saga[Input]{handle, slices.Clone(c.Steps), codecOrDefault(c.Codec)}, nil
 }
 
-// Run runs a saga to its end. A step's error is not returned, so check the state in the result.
+// Run runs a saga to its end. The error is nil only if every action has succeeded. After a step's failure it
+// matches [ErrSagaCompensated] or [ErrSagaFailed], and the status has the details.
 //
 // If the id exists, it waits until no other process runs that saga, and continues it or returns its outcome. It
 // fails with [ErrLockLost] if this process loses the right to run the saga.
@@ -65,17 +66,18 @@ func (s *Saga[Input]) Run(ctx context.Context, id string, input Input) (SagaStat
 		}
 		m.Locks = append(m.Locks, locks)
 	}
-	return found(s.drive(ctx, s.handle, m))
+	return requireCompleted(s.drive(ctx, s.handle, m))
 }
 
-// Resume takes over a saga, and runs it to its end. It returns [ErrBusy] if another process runs it.
+// Resume takes over a saga, and runs it like [Saga.Run]. It returns [ErrBusy] if another process runs it.
 func (s *Saga[Input]) Resume(ctx context.Context, id string) (SagaStatus, error) {
-	return found(s.drive(ctx, s.handle, msgResumeSaga{ID: id}))
+	return requireCompleted(s.drive(ctx, s.handle, msgResumeSaga{ID: id}))
 }
 
-// Retry continues the compensation of a saga in the state [SagaStateFailed].
+// Retry continues the compensation of a saga in the state [SagaStateFailed]. Its errors are those of [Saga.Run],
+// so it returns [ErrSagaCompensated] once all steps are undone.
 func (s *Saga[Input]) Retry(ctx context.Context, id string) (SagaStatus, error) {
-	return found(s.drive(ctx, s.handle, msgRetrySaga{ID: id}))
+	return requireCompleted(s.drive(ctx, s.handle, msgRetrySaga{ID: id}))
 }
 
 // Recover resumes each unfinished saga that no process runs, and returns those that it has finished. One that
@@ -102,6 +104,17 @@ func (s *Saga[Input]) Status(ctx context.Context, id string) (SagaStatus, error)
 // List returns all sagas of this definition, sorted by id. It scans the keyspace on Redis.
 func (s *Saga[Input]) List(ctx context.Context) ([]SagaStatus, error) {
 	return call(ctx, s.handle, msgListSagas{})
+}
+
+func requireCompleted(outcome *SagaStatus, err error) (SagaStatus, error) {
+	status, err := found(outcome, err)
+	switch {
+	case err != nil || status.State == SagaStateCompleted:
+		return status, err
+	case status.State == SagaStateCompensated:
+		return status, fmt.Errorf("%w: step %q of %q failed: %s", ErrSagaCompensated, status.FailedStep, status.ID, status.Cause)
+	}
+	return status, fmt.Errorf("%w: cannot compensate step %q of %q: %s", ErrSagaFailed, status.Step, status.ID, status.LastError)
 }
 
 // drive acquires a saga, and runs its tasks. The status is nil only for a saga that a recovery has skipped.

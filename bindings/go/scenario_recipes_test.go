@@ -156,8 +156,8 @@ func limitRate(ctx context.Context, client *leasehold.Client, s step) (string, e
 	ctx, cancel := s.within(ctx)
 	defer cancel()
 	decision, err := take(ctx, int64(or(s.Count, 1)))
-	if !decision.Allowed {
-		return "denied", err
+	if errors.Is(err, leasehold.ErrRateLimited) {
+		return "denied", nil
 	}
 	return fmt.Sprint(decision.Remaining), err
 }
@@ -240,6 +240,9 @@ func runSaga(ctx context.Context, client *leasehold.Client, s step) (string, err
 		statuses, err = saga.Recover(ctx)
 	} else {
 		statuses[0], err = saga.Run(ctx, s.Who, "old")
+	}
+	if errors.Is(err, leasehold.ErrSagaCompensated) || errors.Is(err, leasehold.ErrSagaFailed) {
+		err = nil
 	}
 	for _, status := range statuses {
 		calls = append(calls, string(status.State))

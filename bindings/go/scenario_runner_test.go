@@ -183,6 +183,9 @@ func (r *runner) inspect(ctx context.Context, s step) (string, error) {
 	case "request_release":
 		r.attempts["request "+s.Who] = start(ctx, func(ctx context.Context) (string, error) {
 			result, err := r.client(s).RequestRelease(ctx, s.Lock, leasehold.RequestRelease{Reason: s.Note, GracePeriod: s.Wait.duration()})
+			if errors.Is(err, leasehold.ErrStillHeld) {
+				err = nil
+			}
 			return string(result.Status), err
 		})
 	case "request_result":
