@@ -3,8 +3,10 @@ package leasehold
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"leasehold/internal/native"
@@ -60,8 +62,11 @@ func lossOf(lease *native.Lease) error {
 }
 
 // timerDelays are the times after a lease's deadline at which a timer checks it. One timer is not enough, because
-// its goroutine goes to the back of the run queue if it is preempted, or if another timer fires with it.
-var timerDelays = [...]time.Duration{0, 40 * time.Millisecond, 80 * time.Millisecond, 160 * time.Millisecond}
+// its goroutine goes to the back of the run queue if another timer fires with it.
+var timerDelays = [...]time.Duration{0, 40 * time.Millisecond, 120 * time.Millisecond, 300 * time.Millisecond}
+
+// checkRetryDelay is the time after which an unfinished check of the deadline is repeated.
+const checkRetryDelay = 20 * time.Millisecond
 
 // contextSet has the contexts of a lease, and cancels them when it ends.
 //
@@ -72,7 +77,7 @@ type contextSet struct {
 
 	mutex    sync.Mutex
 	contexts map[*leaseContext]struct{}
-	hasEnded bool
+	hasEnded atomic.Bool
 	// These are nil until the first context is added.
 	stopListening func()
 	timers        [len(timerDelays)]*time.Timer
@@ -83,7 +88,7 @@ func (s *contextSet) add(parent context.Context) (context.Context, context.Cance
 	ctx.Context, ctx.cancel = context.WithCancelCause(parent)
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if s.hasEnded {
+	if s.hasEnded.Load() {
 		ctx.cancel(lossOf(s.lease))
 		return ctx, func() {}
 	}
@@ -103,36 +108,49 @@ func (s *contextSet) add(parent context.Context) (context.Context, context.Cance
 // watch starts the listener and the timers. The caller holds the mutex.
 func (s *contextSet) watch() {
 	s.stopListening = s.lease.OnLoss(s.endIfLost)
-	deadline := time.Now().Add(s.lease.Remaining())
-	for index, delay := range timerDelays {
-		s.timers[index] = time.AfterFunc(time.Until(deadline.Add(delay)), func() { s.checkDeadline(index) })
+	// No timer may fire until all exist.
+	for index := range s.timers {
+		s.timers[index] = time.AfterFunc(math.MaxInt64, s.checkDeadline)
 	}
+	s.resetTimers(time.Now().Add(s.lease.Remaining()))
 }
 
-// checkDeadline ends the contexts, or moves a timer to the new deadline if the lease was renewed.
-func (s *contextSet) checkDeadline(timer int) {
-	// The clock is read first, so that a preemption cannot make the deadline late.
+// checkDeadline ends the contexts, or moves the timers to the new deadline if the lease was renewed.
+func (s *contextSet) checkDeadline() {
 	now := time.Now()
-	remaining := s.lease.Remaining()
-	if remaining == 0 {
-		s.endIfLost()
+	// A native call can send this goroutine to the back of the run queue. Another check then takes over.
+	s.resetTimers(now.Add(checkRetryDelay))
+	if remaining := s.lease.Remaining(); remaining > 0 {
+		// The minimum prevents a busy loop while the clock of a test store stands still.
+		s.resetTimers(now.Add(max(remaining, time.Millisecond)))
 		return
 	}
-	// The minimum prevents a busy loop while the clock of a test store stands still.
-	deadline := now.Add(max(remaining, time.Millisecond))
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	if !s.hasEnded {
-		s.timers[timer].Reset(time.Until(deadline.Add(timerDelays[timer])))
+	// If the lease was not lost, it is being detached, and Detach ends the contexts.
+	s.endIfLost()
+}
+
+// resetTimers takes no mutex, so that a check that was preempted cannot block the next one.
+func (s *contextSet) resetTimers(deadline time.Time) {
+	if s.hasEnded.Load() {
+		return
+	}
+	for index, timer := range s.timers {
+		timer.Reset(time.Until(deadline.Add(timerDelays[index])))
 	}
 }
 
 func (s *contextSet) endIfLost() {
-	if loss := lossOf(s.lease); loss != nil {
-		for _, ctx := range s.markEnded() {
-			ctx.cancel(loss)
-		}
+	loss := lossOf(s.lease)
+	if loss == nil {
+		return
 	}
+	// The timers stop last, in case this goroutine is preempted.
+	s.mutex.Lock()
+	for ctx := range s.contexts {
+		ctx.cancel(loss)
+	}
+	s.mutex.Unlock()
+	s.end()
 }
 
 // end cancels all present and future contexts. Their cause is the loss, if there was one.
@@ -152,12 +170,11 @@ func (s *contextSet) endExcept(inUse context.Context) {
 func (s *contextSet) markEnded() []*leaseContext {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	if !s.hasEnded && s.stopListening != nil {
+	if !s.hasEnded.Swap(true) && s.stopListening != nil {
 		s.stopListening()
 		for _, timer := range s.timers {
 			timer.Stop()
 		}
 	}
-	s.hasEnded = true
 	return slices.Collect(maps.Keys(s.contexts))
 }
