@@ -79,6 +79,8 @@ internal suspend fun <T> runWithLease(lease: Lease, block: suspend CoroutineScop
             lease.onLost {
                 cancel(CancellationException("the lease of lock ${quote(lease.name)} was lost", lease.lostError()))
             }
+            // The lease may have been lost while this coroutine waited for a thread.
+            if (lease.lostReason != null) throw lease.lostError()
             block()
         }
         requireFinished(lease.name, value)

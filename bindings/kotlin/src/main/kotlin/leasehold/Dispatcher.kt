@@ -139,8 +139,8 @@ internal object Dispatcher {
                 scope.launch { synchronized(claiming) { lossListeners.remove(id) }?.report?.invoke() }
             }
         } catch (error: Throwable) {
-            // For example, the coroutine's dispatcher was closed.
-            runCatching { Log.warn("cannot deliver the result of an operation", error) }
+            // For example, the coroutine's dispatcher was closed. A logger may block, so it runs on another thread.
+            runCatching { scope.launch { Log.warn("cannot deliver the result of an operation", error) } }
         }
     }
 
