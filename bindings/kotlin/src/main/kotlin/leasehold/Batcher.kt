@@ -24,6 +24,7 @@ public class Batcher internal constructor(private val client: Handle, spec: Spec
     public suspend fun acquire(lock: Lock): Lease = attempt(lock).await()
 
     /** Tries [lock] as part of the next batch. Returns null if it is busy. */
+    @CheckReturnValue
     public suspend fun tryAcquire(lock: Lock): Lease? = attempt(lock, tryOnly = true).awaitOrNull()
 
     /** Calls [acquire], runs [block], and releases the lock, like [Lock.withLock]. */

@@ -238,6 +238,7 @@ public class BlockingClient internal constructor(
         RunningJob(ScheduledJob(handle, name, options.toSpec(name)), body)
 
     /** Runs [body] at most once per [period], and interrupts it if its lease is lost. See [Client.runOnce]. */
+    @CheckReturnValue
     @Throws(Exception::class)
     public fun runOnce(name: String, period: Duration, body: TaskCallback<BlockingTick>): Boolean =
         blockOn { client.runOnce(name, period.toKotlinDuration(), body.toBlock()) }
@@ -313,6 +314,7 @@ public class BlockingClient internal constructor(
      * @param gracePeriod how long to wait for the release.
      * @param fencingToken asks only the holder with this token.
      */
+    @CheckReturnValue
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun requestRelease(

@@ -76,6 +76,7 @@ public class BlockingManager internal constructor(
         handle.callBlocking(Protocol.listManagedLocks(prefix, limit, after))
 
     /** Asks a lock's holders to release it. */
+    @CheckReturnValue
     @JvmOverloads
     @Throws(InterruptedException::class)
     public fun requestRelease(

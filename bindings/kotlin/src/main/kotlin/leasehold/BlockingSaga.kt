@@ -78,14 +78,17 @@ public class BlockingSaga<I> internal constructor(private val saga: Saga<I>) {
     public val name: String get() = saga.name
 
     /** Runs the saga [id] until it is completed, compensated or failed. See [Saga.run]. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun run(id: String, input: I): SagaStatus = blockOn { saga.run(id, input) }
 
     /** Takes over the saga [id]. Returns null if another process is running it. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun resume(id: String): SagaStatus? = blockOn { saga.resume(id) }
 
     /** Continues the compensation of the failed saga [id]. */
+    @CheckReturnValue
     @Throws(InterruptedException::class)
     public fun retry(id: String): SagaStatus = blockOn { saga.retry(id) }
 

@@ -235,6 +235,7 @@ public class Client internal constructor(internal val handle: Handle) {
      *
      * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
      */
+    @CheckReturnValue
     public suspend fun tryAcquireAll(locks: Iterable<Lock>): MultiLease? =
         MultiLockSpec(handle, locks).all(tryOnly = true).awaitOrNull()
 
@@ -246,6 +247,7 @@ public class Client internal constructor(internal val handle: Handle) {
      *
      * @throws InvalidInputException if a name is repeated, or a lock belongs to another client.
      */
+    @CheckReturnValue
     public suspend fun tryAcquireEach(locks: Iterable<Lock>): List<Result<Lease?>> =
         MultiLockSpec(handle, locks).each().await()
 
@@ -332,6 +334,7 @@ public class Client internal constructor(internal val handle: Handle) {
      * Runs [block] unless a process has done so in the current [period], and returns whether it ran. Use it inside another
      * scheduler. An exception from the block is recorded and thrown, and a loss is handled as in [Lock.withLock].
      */
+    @CheckReturnValue
     public suspend fun runOnce(name: String, period: Duration, block: suspend CoroutineScope.(Tick) -> Unit): Boolean =
         ScheduledJob(handle, name, Protocol.openJob(name, every = period.toText())).runOnce(block)
 
@@ -465,6 +468,7 @@ public class Client internal constructor(internal val handle: Handle) {
      * @param fencingToken asks only the holder with this token.
      * @throws UnsupportedException if the store does not support release requests.
      */
+    @CheckReturnValue
     public suspend fun requestRelease(
         name: String,
         reason: String,

@@ -40,9 +40,11 @@ public class Election internal constructor(internal val handle: Handle, private 
     public suspend fun campaign(value: String = ""): Leadership = campaign(encodeValue(value))
 
     /** Becomes the leader without waiting. Returns null if there is a leader. */
+    @CheckReturnValue
     public suspend fun tryCampaign(value: ByteArray): Leadership? = attempt(value, tryOnly = true).awaitOrNull()
 
     /** Becomes the leader without waiting, and publishes [value] as UTF-8. Returns null if there is a leader. */
+    @CheckReturnValue
     public suspend fun tryCampaign(value: String = ""): Leadership? = tryCampaign(encodeValue(value))
 
     /**

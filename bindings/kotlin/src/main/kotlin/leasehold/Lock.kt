@@ -55,6 +55,7 @@ public class Lock internal constructor(internal val handle: Handle, internal val
      * @throws StoreUnavailableException if the store does not respond, which never counts as busy.
      * @throws InvalidInputException if the name or an option is invalid.
      */
+    @CheckReturnValue
     public suspend fun tryAcquire(): Lease? = attempt(tryOnly = true).awaitOrNull()
 
     /**

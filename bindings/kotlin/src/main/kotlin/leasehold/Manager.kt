@@ -69,6 +69,7 @@ public class Manager private constructor(internal val handle: Handle) {
         handle.call(Protocol.listManagedLocks(prefix, limit, after))
 
     /** Asks a lock's holders to release it. See [Client.requestRelease]. */
+    @CheckReturnValue
     public suspend fun requestRelease(
         name: String,
         reason: String,

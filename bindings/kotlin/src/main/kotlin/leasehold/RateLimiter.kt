@@ -28,6 +28,7 @@ public class RateLimiter internal constructor(
      *
      * @throws InvalidInputException if an option is invalid, or [weight] is below 1 or can never be admitted.
      */
+    @CheckReturnValue
     public suspend fun tryAcquire(weight: Long = 1): RateDecision = handle.call(Protocol.rateLimiterTryAcquire(weight), name)
 
     /**
@@ -40,6 +41,7 @@ public class RateLimiter internal constructor(
         handle.call(Protocol.rateLimiterAcquire(weight, wait?.toWaitText()), name)
 
     /** Like [tryAcquire], but takes nothing. */
+    @CheckReturnValue
     public suspend fun peek(weight: Long = 1): RateDecision = handle.call(Protocol.rateLimiterPeek(weight), name)
 
     /** Frees all permits, for example after a successful login. It never fails open. */

@@ -34,15 +34,18 @@ public class Saga<I> @PublishedApi internal constructor(
      *   that cannot be decoded.
      * @throws LockLostException if the saga's lease was lost. The saga can then be resumed, as after a store error.
      */
+    @CheckReturnValue
     public suspend fun run(id: String, input: I): SagaStatus {
         val locks = stepsByName.values.map { SagaStepLocks(it.name, it.locks(input)) }
         return checkNotNull(drive(attempt(Protocol.startSaga(id = id, input = codec.encodeChecked(input), locks = locks)).await()))
     }
 
     /** Takes over the saga [id], and runs it like [run]. Returns null if another process is running it. */
+    @CheckReturnValue
     public suspend fun resume(id: String): SagaStatus? = attempt(Protocol.resumeSaga(id)).awaitOrNull()?.let { drive(it) }
 
     /** Continues the compensation of the failed saga [id]. */
+    @CheckReturnValue
     public suspend fun retry(id: String): SagaStatus = checkNotNull(drive(attempt(Protocol.retrySaga(id)).await()))
 
     /**

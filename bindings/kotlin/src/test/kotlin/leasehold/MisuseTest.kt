@@ -73,6 +73,22 @@ internal class MisuseTest {
     }
 
     @Test
+    fun `the result of a call that can refuse must be used`() {
+        val types = listOf(
+            Client::class, Lock::class, Batcher::class, Election::class, Manager::class, RateLimiter::class,
+            BlockingClient::class, BlockingBatcher::class, BlockingElection::class, BlockingManager::class,
+            BlockingRateLimiter::class,
+        )
+        // The name of a method that takes a Duration has a suffix.
+        val canRefuse = Regex("(try[A-Z]\\w*|peek|runOnce|requestRelease)(-.*)?")
+        val attempts = types.flatMap { it.java.methods.asList() }.filter { canRefuse.matches(it.name) }
+        val sagaMethods = Saga::class.java.methods + BlockingSaga::class.java.methods
+        val sagaRuns = sagaMethods.filter { it.name in setOf("run", "resume", "retry") }
+        val unmarked = (attempts + sagaRuns).filterNot { it.isSynthetic || it.isAnnotationPresent(CheckReturnValue::class.java) }
+        assertEquals(emptyList(), unmarked)
+    }
+
+    @Test
     fun `an election rejects a lock mode`() = Store.MEMORY.test { client ->
         assertFailsWith<InvalidInputException> { client.blocking().election("e", LockOptions().permits(1, 3)) }
     }
