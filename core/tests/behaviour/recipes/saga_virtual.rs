@@ -124,7 +124,7 @@ async fn locks_are_held_until_the_end_unless_released_early(
         calls.push(format!("{}:{}", label(task), held().await));
         if label(task) == "d" { Err(SagaFailure::permanent("no")) } else { Ok(None) }
     });
-    status.await.expect("drive");
+    let _ = status.await.expect("drive");
     assert_eq!(calls, ["a:x", "b:xy", "c:x", "d:xz", "-d:xz", "-b:xy", "-a:x"]);
     assert_eq!(held().await, "");
 }
@@ -282,7 +282,7 @@ async fn absent_and_empty_values_stay_distinct(_: &VirtualRuntime, [client, othe
     let results = results.map(|(step, result)| (step.to_owned(), result));
     let saga = client.saga("s", ["a", "b", "c"].map(SagaStep::new));
     let run = start(&saga).await.drive(async |task| Ok(results[task.results().count()].1.clone()));
-    run.await.expect("drive");
+    let _ = run.await.expect("drive");
     let stored = other.saga("s", []).status("1").await.expect("read").expect("it exists");
     assert_eq!((stored.input, stored.results), (None, results.into()));
     saga.start("1", Some(b"")).await.expect_err("another input");
@@ -329,8 +329,8 @@ async fn start_is_idempotent_until_the_retention_ends(
     assert_eq!(status, same);
     let error = saga.start("1", Some(b"other")).await.expect_err("another input");
     assert!(error.message().contains("another input"), "{error}");
-    finish(saga.start("2", Some(br#"{"a":[30.0],"b":1}"#)).await.expect("start")).await;
-    finish(saga.start("2", Some(br#"{"b": 1, "a": [30]}"#)).await.expect("equal JSON")).await;
+    let _ = finish(saga.start("2", Some(br#"{"a":[30.0],"b":1}"#)).await.expect("start")).await;
+    let _ = finish(saga.start("2", Some(br#"{"b": 1, "a": [30]}"#)).await.expect("equal JSON")).await;
     saga.start("2", Some(br#"{"a":[31],"b":1}"#)).await.expect_err("other JSON");
     sleep(runtime, seconds(61)).await;
     assert_eq!(saga.status("1").await.expect("read"), None);
@@ -357,7 +357,7 @@ async fn listing_marks_failed_and_abandoned_sagas(
     let saga = |name| client.saga(name, [SagaStep::new("a")]);
     let before = runtime.timestamp().wall();
     start(&saga("abandoned")).await.release().await;
-    finish(start(&saga("completed")).await).await;
+    let _ = finish(start(&saga("completed")).await).await;
     let failing = start(&saga("failed")).await.drive(async |_| Err(SagaFailure::permanent("no")));
     let _ = failing.await.expect("drive");
     let _run = saga("running").start("1/x", None).await.expect("start");
