@@ -129,11 +129,15 @@ func (l *Lease) Upgrade(ctx context.Context) error { return send(ctx, l, msgUpgr
 
 // Detach ends this lease without releasing the lock, and returns a ticket with which any process can call
 // [Client.Resume] once. The lock stays held for one ttl. The lease's contexts end before it returns, and
-// ctx may be one of them.
+// ctx may be one of them. The context of a multi-lock does not cancel the detach of one of its leases.
 //
 // It fails with [ErrUnsupported] if the lease is re-entered or not fair, or its [MinHold] has not passed, and
 // the lease is then still held. After an error of the store or the end of ctx, the lock is released or expires.
 func (l *Lease) Detach(ctx context.Context) (ticket string, err error) {
+	if l.parent != nil && l.parent.contexts.hasAncestorOf(ctx) {
+		// Detaching another part ends that context, which must not release this one.
+		ctx = context.WithoutCancel(ctx)
+	}
 	if ctx.Err() != nil {
 		// The caller cannot tell this from a cancellation in flight, so the effect is the same.
 		_, _ = l.Release()

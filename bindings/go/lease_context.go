@@ -105,6 +105,18 @@ func (s *contextSet) add(parent context.Context) (context.Context, context.Cance
 	}
 }
 
+// hasAncestorOf reports whether other is derived from one of the contexts.
+func (s *contextSet) hasAncestorOf(other context.Context) bool {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	for ctx := range s.contexts {
+		if ctx.isAncestorOf(other) {
+			return true
+		}
+	}
+	return false
+}
+
 // watch starts the listener and the timers. The caller holds the mutex.
 func (s *contextSet) watch() {
 	s.stopListening = s.lease.OnLoss(s.endIfLost)

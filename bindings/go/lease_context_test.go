@@ -189,3 +189,18 @@ func TestContextEndsAtTheDeadlineDuringADetach(t *testing.T) {
 	_, err := lease.Detach(ctx)
 	expectError(t, err, context.Canceled)
 }
+
+func TestContextOfAMultiLockDetachesEachPart(t *testing.T) {
+	client := connect(t, redisURL(t))
+	locks := []*leasehold.Lock{client.Lock("a"), client.Lock("b")}
+	err := client.WithLocks(t.Context(), locks, func(ctx context.Context, leases *leasehold.MultiLease) error {
+		for _, lease := range leases.Leases() {
+			ticket, err := lease.Detach(ctx)
+			expect(t, err, nil)
+			expect(t, ctx.Err(), context.Canceled)
+			expect(t, client.WithResumed(t.Context(), ticket, nothing), nil)
+		}
+		return nil
+	})
+	expect(t, err, nil)
+}
