@@ -99,6 +99,18 @@ def test_refused_thread_may_release_a_later_lease(client: leasehold.Client) -> N
         assert thread.submit(lock.release).result(TIMEOUT)
 
 
+def test_cleanup_of_a_refused_call_cannot_release_the_next_holder(client: leasehold.Client) -> None:
+    lock = client.lock("a")
+    with ThreadPoolExecutor(1) as holder:
+        holder.submit(lock.acquire).result(TIMEOUT)
+        assert not lock.acquire(blocking=False)
+        holder.submit(lock.release).result(TIMEOUT)
+        holder.submit(lock.acquire).result(TIMEOUT)
+        with pytest.raises(RuntimeError, match="failed to acquire"):
+            lock.release()
+        assert holder.submit(lock.release).result(TIMEOUT)
+
+
 def test_only_a_completed_saga_is_true(client: leasehold.Client) -> None:
     def charge(task: Any) -> None:
         if task.input == "expired card":

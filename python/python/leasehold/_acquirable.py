@@ -50,6 +50,10 @@ _sequence = itertools.count(1)
 #: differ under ``asyncio.shield``, and under ``asyncio.wait_for`` before Python 3.12.
 _Callers = tuple[object, ...]
 
+#: The function that calls a method, and the offset of that call.
+_CallSite = tuple[object, int]
+_UNKNOWN_SITE: _CallSite = (None, 0)
+
 
 class _Acquirable(ContextManager, Generic[_L]):
     """The base class of everything that can be acquired. ``_L`` is the type of its lease.
@@ -66,8 +70,8 @@ class _Acquirable(ContextManager, Generic[_L]):
         self._entries: list[Entry] = []
         # The leases from acquire(), oldest first, each with its callers and its attempt's start.
         self._acquired: dict[_LeaseBase, tuple[_Callers, int]] = {}
-        # When each thread or task last failed to acquire.
-        self._refusals: dict[weakref.ref[object], int] = {}
+        # When and where each thread or task last failed to acquire.
+        self._refusals: dict[weakref.ref[object], tuple[int, _CallSite]] = {}
 
     @abstractmethod
     def _send(self, try_only: bool, wait: str | None) -> Operation:
@@ -114,13 +118,14 @@ class _Acquirable(ContextManager, Generic[_L]):
         """
         limit = _wait_limit(blocking, timeout)
         callers = (current_caller(),)
+        site = _call_site()
         started = next(_sequence)
         operation = self._start(not blocking, limit)
         try:
-            return self._track(self._wait(operation, blocking), callers, started)
+            return self._track(self._wait(operation, blocking), callers, started, site)
         except BaseException as error:
             operation.cancel()
-            self._record_refusal(callers)
+            self._record_refusal(callers, site)
             if limit is not None and isinstance(error, LockTimeout):
                 return None
             raise
@@ -143,10 +148,10 @@ class _Acquirable(ContextManager, Generic[_L]):
             >>> asyncio.run(main())
             released
         """
-        return self._acquire_async(blocking, timeout, current_caller())
+        return self._acquire_async(blocking, timeout, current_caller(), _call_site())
 
     async def _acquire_async(
-        self, blocking: bool, timeout: Duration | None, creator: object
+        self, blocking: bool, timeout: Duration | None, creator: object, site: _CallSite
     ) -> _L | None:
         limit = _wait_limit(blocking, timeout)
         callers = (current_caller(), creator)
@@ -155,10 +160,10 @@ class _Acquirable(ContextManager, Generic[_L]):
         try:
             _blocked_loop.track(operation, self._source._store_id, self._targets)
             await wait_async(operation)
-            return self._track(self._take(operation), callers, started)
+            return self._track(self._take(operation), callers, started, site)
         except BaseException as error:
             operation.cancel()
-            self._record_refusal(callers)
+            self._record_refusal(callers, site)
             if limit is not None and isinstance(error, LockTimeout):
                 return None
             raise
@@ -167,7 +172,8 @@ class _Acquirable(ContextManager, Generic[_L]):
         """Releases the lease that the calling thread or task acquired last through this object.
 
         If the caller has none, releases the oldest one, so another thread may release a lock.
-        A caller that has failed to acquire cannot release a lease that was held or awaited then.
+        A caller that has failed to acquire cannot release a lease that was held or awaited then,
+        or any other caller's lease from within the function that failed.
 
         Returns:
             The outcome of the release.
@@ -182,15 +188,15 @@ class _Acquirable(ContextManager, Generic[_L]):
             >>> print(lock.release())
             released
         """
-        lease = self._untrack((current_caller(),))
+        lease = self._untrack((current_caller(),), _call_site())
         return _raise_if_lost(lease, lease.release())
 
     def release_async(self) -> Coroutine[Any, Any, ReleaseStatus]:
         """Like ``release``, for asyncio."""
-        return self._release_async(current_caller())
+        return self._release_async(current_caller(), _call_site())
 
-    async def _release_async(self, creator: object) -> ReleaseStatus:
-        lease = self._untrack((current_caller(), creator))
+    async def _release_async(self, creator: object, site: _CallSite) -> ReleaseStatus:
+        lease = self._untrack((current_caller(), creator), site)
         return _raise_if_lost(lease, await lease.release_async())
 
     def __enter__(self) -> _L:
@@ -301,16 +307,30 @@ class _Acquirable(ContextManager, Generic[_L]):
         for entry in self._entries.copy():
             if entry.operation is operation:
                 self._entries.remove(entry)
-        self._record_refusal((current_caller(),))
+        self._record_refusal((current_caller(),), _UNKNOWN_SITE)
 
-    def _record_refusal(self, callers: _Callers) -> None:
+    def _record_refusal(self, callers: _Callers, site: _CallSite) -> None:
         for caller in callers:
             # The entry is removed when the thread or task is collected.
-            self._refusals[weakref.ref(caller, self._refusals.pop)] = next(_sequence)
+            self._refusals[weakref.ref(caller, self._refusals.pop)] = (next(_sequence), site)
 
-    def _track(self, lease: _L | None, callers: _Callers, started: int) -> _L | None:
+    def _was_refused(self, caller: object, started: int, site: _CallSite) -> bool:
+        """Returns whether a release at ``site`` must spare a lease that another has ``started``."""
+        refusal = self._refusals.get(weakref.ref(caller))
+        if refusal is None:
+            return False
+        refused, refused_site = refusal
+        # The holder can change before the cleanup of the function that was refused. An executor
+        # calls both methods from one site, on behalf of unrelated work.
+        is_cleanup = site[0] is refused_site[0] and site != refused_site
+        # The attempt's start counts, because a refusal can arrive before the holder's grant.
+        return is_cleanup or started < refused
+
+    def _track(
+        self, lease: _L | None, callers: _Callers, started: int, site: _CallSite
+    ) -> _L | None:
         if lease is None:
-            self._record_refusal(callers)
+            self._record_refusal(callers, site)
             return None
         caller = callers[0]
         is_full = len(self._acquired) >= _MAX_TRACKED
@@ -332,17 +352,15 @@ class _Acquirable(ContextManager, Generic[_L]):
             if caller in acquirers and not lease._released
         ]
 
-    def _untrack(self, callers: _Callers) -> _LeaseBase:
+    def _untrack(self, callers: _Callers, site: _CallSite) -> _LeaseBase:
         for caller in callers:
             for lease in self._leases_of(caller):
                 if self._acquired.pop(lease, None) is not None:
                     return lease
-        refused = max(self._refusals.get(weakref.ref(caller), 0) for caller in callers)
         for lease, (_, started) in self._acquired.copy().items():
             if lease._released or lease._ended_normally():
                 continue
-            # The attempt's start counts, because a refusal can arrive before the holder's grant.
-            if started < refused:
+            if any(self._was_refused(caller, started, site) for caller in callers):
                 raise RuntimeError(
                     f"cannot release lock {self._name!r}: this thread or task failed to acquire "
                     "it, and another one holds it; release only after acquire() has succeeded"
@@ -421,6 +439,12 @@ def current_caller() -> object:
         return sys.modules["trio"].lowlevel.current_task()
     task = None if running_loop() is None else sys.modules["asyncio"].current_task()
     return task or threading.current_thread()
+
+
+def _call_site() -> _CallSite:
+    """Returns where the calling method was called."""
+    frame = sys._getframe(1).f_back
+    return _UNKNOWN_SITE if frame is None else (frame.f_code, frame.f_lasti)
 
 
 def _raise_if_lost(lease: _LeaseBase, status: ReleaseStatus) -> ReleaseStatus:
