@@ -83,8 +83,9 @@ impl LocalState {
         draft: &mut Draft,
         waiters: &[AttemptId],
     ) {
-        let Some(ttl) = draft.record.shortest_ttl() else { return };
-        self.update(env, name, ttl, |local| {
+        let durations = draft.record.leases.iter().map(|lease| lease.renewal.duration());
+        let Some(longest) = durations.max() else { return };
+        self.update(env, name, longest, |local| {
             let previous = local.observation.as_ref();
             let observation = Observation::new(previous, draft, waiters);
             observation.delay_expiries(draft);

@@ -6,9 +6,9 @@
 
 use leasehold_engine::raw::{AttemptId, BootTime};
 
-use crate::clock::{DATE_RESOLUTION, from_micros};
+use crate::clock::{DATE_RESOLUTION, StoreClock, from_micros};
 use crate::commit::Draft;
-use crate::record::Lease;
+use crate::record::{Lease, Renewal};
 
 /// The latest state of a lock's record that a client has seen.
 pub(crate) struct Observation {
@@ -19,10 +19,10 @@ pub(crate) struct Observation {
     leases: Vec<ObservedLease>,
 }
 
-#[derive(Clone)]
 struct ObservedLease {
     attempt: String,
-    /// Its expiry by the store's clock, which each renewal changes.
+    renewal: Renewal,
+    /// Its expiry by the store's clock.
     until: u64,
     /// The local time before which it counts as live, whatever the `Date`.
     live_until: BootTime,
@@ -32,9 +32,9 @@ impl Observation {
     /// Observes `draft`, in which the attempts `waiters` try to acquire the lock.
     pub(crate) fn new(previous: Option<&Self>, draft: &Draft, waiters: &[AttemptId]) -> Self {
         let renewed_at = previous.map(|previous| previous.time_of_change(draft, waiters));
-        let observe = |lease| match previous.and_then(|previous| previous.find(lease)) {
-            Some(unchanged) => unchanged.clone(),
-            None => ObservedLease::new(lease, draft, renewed_at),
+        let observe = |lease| {
+            let seen = previous.and_then(|previous| previous.find(lease));
+            ObservedLease::new(lease, seen, draft.clock, renewed_at)
         };
         let waiters = match previous {
             Some(previous) if waiters.is_empty() => previous.waiters.clone(),
@@ -68,21 +68,26 @@ impl Observation {
     }
 
     fn find(&self, lease: &Lease) -> Option<&ObservedLease> {
-        self.leases.iter().find(|seen| seen.attempt == lease.attempt && seen.until == lease.until)
+        self.leases.iter().find(|seen| seen.attempt == lease.attempt)
     }
 }
 
 impl ObservedLease {
-    fn new(lease: &Lease, draft: &Draft, renewed_at: Option<BootTime>) -> Self {
-        let remaining_at = |date: BootTime| from_micros(lease.until).since(date + DATE_RESOLUTION);
-        // Both of these times are from the writer's clock.
-        let lifetime = remaining_at(from_micros(draft.record.written_at));
-        let by_date = draft.clock.sent + remaining_at(draft.clock.date).min(lifetime);
-        let by_renewal = renewed_at.map(|time| time + lifetime).unwrap_or_default();
-        Self {
-            attempt: lease.attempt.clone(),
-            until: lease.until,
-            live_until: by_date.max(by_renewal),
+    fn new(
+        lease: &Lease,
+        seen: Option<&Self>,
+        clock: StoreClock,
+        renewed_at: Option<BootTime>,
+    ) -> Self {
+        let Lease { renewal, until, .. } = *lease;
+        // A renewal with a shorter ttl does not shorten the lease.
+        let mut live_until = seen.map(|seen| seen.live_until).unwrap_or_default();
+        if seen.is_none_or(|seen| seen.renewal != renewal) {
+            let remaining = from_micros(until).since(clock.date + DATE_RESOLUTION);
+            let by_date = clock.sent + remaining.min(renewal.duration());
+            let by_renewal = renewed_at.map(|time| time + renewal.duration()).unwrap_or_default();
+            live_until = live_until.max(by_date).max(by_renewal);
         }
+        Self { attempt: lease.attempt.clone(), renewal, until, live_until }
     }
 }

@@ -28,6 +28,18 @@ pub(crate) enum Operation {
     Resize(ResizeRequest),
 }
 
+impl Operation {
+    /// Returns the lease that it grants or renews if it succeeds.
+    fn lease(&self) -> Option<LeaseRef> {
+        match self {
+            Self::Acquire(request) => Some(LeaseRef::of(request)),
+            Self::Renew(lease) => Some(lease.clone()),
+            Self::Transfer(request) => Some(request.to.clone()),
+            Self::Release { .. } | Self::ForceRelease { .. } | Self::Resize(_) => None,
+        }
+    }
+}
+
 /// The response to the [`Operation`] of the same name.
 pub(crate) enum Outcome {
     Acquire(TryAcquire),
@@ -67,6 +79,9 @@ impl Records {
             let outcomes = operations.iter_mut().map(|operation| lock.apply(operation));
             let outcomes = outcomes.collect::<Result<Vec<_>>>()?;
             table::save(&mut locks, &mut draft.record, name, draft.at.now)?;
+            for lease in operations.iter().filter_map(Operation::lease) {
+                draft.record.count_renewal(&lease);
+            }
             Ok(outcomes)
         };
         self.commit(&Key::lock(name), traffic, assumed, change).await

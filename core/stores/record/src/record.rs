@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold_engine::raw::ClientRecord;
+use leasehold_engine::raw::{ClientRecord, LeaseRef};
 use leasehold_engine::{ClientInfo, Error, ErrorKind, Name, Result};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,23 @@ pub(crate) struct Lease {
     pub(crate) until: u64,
     /// When the ttl ends, without the margins.
     pub(crate) deadline: u64,
+    #[serde(default)]
+    pub(crate) renewal: Renewal,
     pub(crate) client: ClientRecord,
+}
+
+/// A lease's latest grant or renewal, in terms that depend on no host's clock.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Renewal {
+    count: u64,
+    /// The ttl and the lock-delay, in microseconds.
+    duration: u64,
+}
+
+impl Renewal {
+    pub(crate) fn duration(self) -> Duration {
+        Duration::from_micros(self.duration)
+    }
 }
 
 impl std::fmt::Debug for Lease {
@@ -180,6 +196,15 @@ impl Record {
             client_info: lease.client.clone().into_parts().0,
             remaining: Duration::from_micros(lease.until.saturating_sub(self.written_at)),
         })
+    }
+
+    /// Records that this write grants or renews `renewed`.
+    pub(crate) fn count_renewal(&mut self, renewed: &LeaseRef) {
+        let attempt = renewed.attempt_id.to_hex();
+        let duration = (renewed.ttl + renewed.lock_delay).as_micros() as u64;
+        if let Some(lease) = self.leases.iter_mut().find(|lease| lease.attempt == attempt) {
+            lease.renewal = Renewal { count: lease.renewal.count.wrapping_add(1), duration };
+        }
     }
 
     /// Returns how long after the write the first lease's ttl ends, or `None` if there is no lease.

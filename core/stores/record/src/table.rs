@@ -50,12 +50,17 @@ pub(crate) fn save(
     name: &Name,
     now: BootTime,
 ) -> Result<()> {
+    let renewal_of = |attempt: String| {
+        let previous = record.leases.iter().find(|lease| lease.attempt == attempt);
+        previous.map(|lease| lease.renewal).unwrap_or_default()
+    };
     let stored = |lease: &LeaseRecord| Lease {
         attempt: lease.attempt_id.to_hex(),
         mode: lease.mode.encode(),
         token: lease.fencing_token,
         until: to_micros(lease.until),
         deadline: to_micros(lease.holder_deadline),
+        renewal: renewal_of(lease.attempt_id.to_hex()),
         client: ClientRecord::new(&lease.client_info, lease.owner),
     };
     record.leases = locks.live_records(name, now).0.into_iter().map(stored).collect();

@@ -122,6 +122,31 @@ fn a_waiter_on_a_fast_host_outwaits_the_last_renewal() {
     at_each_phase(|_| {}, test);
 }
 
+/// The record's own times then come from different hosts.
+#[test]
+fn a_waiter_sees_renewals_between_writes_through_the_fast_host() {
+    const NEIGHBOUR: usize = 2;
+    let test = async |world: Arc<World>, holder: Client, observer: Client| {
+        let permit = |client: &Client| client.semaphore("a", 2).permits(1).ttl(TTL);
+        let lease = permit(&holder).renew(false).await.expect("a free permit");
+        let neighbour = world.client(world.scheduler.incarnation(NEIGHBOUR));
+        let other = permit(&neighbour).renew(false).await.expect("a free permit");
+        let renew_both = async {
+            world.sleep(1).await;
+            lock(&world.clock_errors)[NEIGHBOUR] = Duration::from_secs(60);
+            world.advance_observers_host(60);
+            for _ in 0..6 {
+                world.sleep(5).await;
+                lease.extend(TTL).await.expect("still held");
+                other.extend(TTL).await.expect("still held");
+            }
+        };
+        let (result, ()) = join(permit(&observer).wait(2 * TTL).acquire(), renew_both).await;
+        assert!(result.is_err());
+    };
+    at_each_phase(|_| {}, test);
+}
+
 #[test]
 fn repeated_tries_on_a_fast_host_do_not_take_a_renewed_lease() {
     let test = async |world: Arc<World>, holder: Client, observer: Client| {
