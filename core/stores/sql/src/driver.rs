@@ -36,6 +36,11 @@ pub(super) trait Driver: Send + Sync {
 
 /// An open connection. Dropping it closes it, which rolls back its transaction.
 pub(super) trait Connection: Send {
+    /// Returns true if the server is known to have closed it. Not every driver reads an idle connection.
+    fn is_closed(&self) -> bool {
+        false
+    }
+
     /// Runs one or more statements in one round trip, and returns the rows of all of them.
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>>;
 

@@ -189,6 +189,10 @@ impl Driver for PostgresDriver {
 }
 
 impl Connection for PostgresConnection {
+    fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
         Box::pin(self.query(sql, |_| {}))
     }

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use leasehold::{Client, Lock, ReleaseStatus, block_on};
+use leasehold::{Client, ForceReleaseOptions, Lock, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::deployments::Deployment;
-use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{SqlKind, SqlServer};
 
 use super::Case;
-use crate::support::{TIMEOUT, acquire, connect};
+use crate::support::{TIMEOUT, acquire, connect, eventually, is_busy};
 
 pub(super) const CASES: &[Case] = cases![
     late_acquire_does_not_take_a_released_lock,
     late_acquire_does_not_take_a_released_permit,
     late_acquire_does_not_take_a_released_shedlock_row,
+    late_force_release_does_not_free_the_next_shedlock_holder,
     stalled_read_does_not_show_a_held_lock_as_free,
 ];
 
@@ -32,30 +33,54 @@ fn late_acquire_does_not_take_a_released_shedlock_row(server: &SqlServer) {
     assert_late_copy_has_no_effect(server, parameters, |client| client.lock("late"));
 }
 
-/// A proxy drops the client's connection, and delivers its acquire after two more leases have ended.
 fn assert_late_copy_has_no_effect(server: &SqlServer, parameters: &str, lock: fn(&Client) -> Lock) {
     let (url, proxies) = server.behind_proxies();
-    let proxy = &proxies[0];
     let client = connect(&format!("{url}?{parameters}&sslmode=disable"));
+    let is_free = || !block_on(client.inspect("late")).expect("a response").is_in_use();
     let cycle = || {
         let lease = lock(&client).ttl(TIMEOUT).wait(TIMEOUT).acquire_blocking().expect("granted");
-        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
+        block_on(lease.release());
+        eventually("the lock is released", is_free);
     };
     cycle();
     let write = if server.kind() == SqlKind::Postgres { "READ COMMITTED" } else { "INSERT INTO" };
-    let held = proxy.add_trigger(Direction::ToServer, write, Action::Hold, 1);
-    let number = std::thread::scope(|scope| {
-        scope.spawn(cycle);
+    let connection = hold_back(&proxies[0], write, cycle);
+    cycle();
+    deliver(&proxies[0], connection);
+    assert!(is_free());
+}
+
+fn late_force_release_does_not_free_the_next_shedlock_holder(server: &SqlServer) {
+    let (url, proxies) = server.behind_proxies();
+    let client = connect(&format!("{url}?dialect=shedlock&table=forced_shedlock&sslmode=disable"));
+    let _first = acquire(&client, "forced", TIMEOUT);
+    let connection = hold_back(&proxies[0], "released:", || {
+        block_on(client.force_release("forced", &ForceReleaseOptions::default()))
+            .expect("repeated");
+    });
+    let _next = acquire(&client, "forced", TIMEOUT);
+    deliver(&proxies[0], connection);
+    assert!(is_busy(&client, "forced"));
+}
+
+/// Runs `call`, keeps its first request that contains `pattern`, and drops the client's side of that
+/// connection. Returns the connection's number.
+fn hold_back(proxy: &Proxy, pattern: &str, call: impl FnOnce() + Send) -> u64 {
+    let held = proxy.add_trigger(Direction::ToServer, pattern, Action::Hold, 1);
+    std::thread::scope(|scope| {
+        scope.spawn(call);
         let stats = proxy.wait_for(|stats| stats.fired(held) == 1);
         let mut connections = stats.connections.iter();
         let (number, _) = connections.find(|(_, it)| it.to_server.held > 0).expect("a request");
         proxy.half_open(Selector::Number(*number));
         *number
-    });
-    cycle();
-    proxy.set(Selector::Number(number), Direction::ToServer, Fault::Pass);
-    proxy.wait_for(|stats| stats.connections.get(&number).is_none_or(|it| !it.server_open));
-    assert!(!block_on(client.inspect("late")).expect("a response").is_in_use());
+    })
+}
+
+/// Returns when the server has run the request that was held back.
+fn deliver(proxy: &Proxy, connection: u64) {
+    proxy.set(Selector::Number(connection), Direction::ToServer, Fault::Pass);
+    proxy.wait_for(|stats| stats.connections.get(&connection).is_none_or(|it| !it.server_open));
 }
 
 /// The read has its snapshot of the lock, and waits for the table of waiters until that has expired.

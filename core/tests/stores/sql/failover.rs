@@ -16,6 +16,7 @@ pub(super) fn tests() -> Vec<Test> {
         Test::new(Tier::Rest, format!("{}::{name}", kind.name()), run)
     };
     vec![
+        trial(SqlKind::Postgres, "closed_connection_is_not_used", closed_connection_is_not_used),
         trial(SqlKind::Postgres, "lease_survives_promotion_of_a_standby", survives_promotion),
         trial(SqlKind::Postgres, "full_host_is_not_passed_over", full_host_is_not_passed_over),
         trial(SqlKind::MariaDb, "full_host_is_not_passed_over", full_host_is_not_passed_over),
@@ -43,6 +44,17 @@ fn survives_promotion(primary: &SqlServer) {
     assert!(is_busy(&other, "x"));
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     assert!(acquire(&other, "x", TTL).fencing_token().unwrap() > lease.fencing_token().unwrap());
+}
+
+/// A request on it would leave the lease in doubt, which rules out an upgrade.
+fn closed_connection_is_not_used(server: &SqlServer) {
+    let client = connect(&server.url());
+    block_on(acquire(&client, "first", TIMEOUT).release());
+    server.restart();
+    // The same thread drives this client, so it has seen the end of the other's connection by then.
+    eventually("the server responds", || block_on(connect(&server.url()).ping()).is_ok());
+    let reader = client.rwlock("x").read().acquire_blocking().expect("granted");
+    block_on(reader.upgrade()).expect("the only reader");
 }
 
 fn demoted_primary_is_reported(server: &SqlServer) {

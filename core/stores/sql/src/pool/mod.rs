@@ -183,6 +183,7 @@ impl Pool {
     fn is_usable(&self, (idle, since): &(HostConnection, BootTime)) -> bool {
         let connector = &self.connector;
         idle.host == connector.primary()
+            && !idle.connection.is_closed()
             && *since > *lock(&connector.silent_since)
             && connector.env.now().since(*since) < connector.sql.url.idle_timeout
     }

@@ -39,7 +39,7 @@ impl ShedLockStatements<'_> {
             self.text(&locked_by(&request.client_info, request.attempt_id))
         );
         let is_unchanged = match seen {
-            Some(row) => format!("{} = {}", self.locked_at_us(), row.locked_at_us),
+            Some(row) => self.is_unchanged(row),
             None => "locked_by = ''".to_owned(),
         };
         let is_own = written_by(request.attempt_id);
@@ -61,9 +61,11 @@ impl ShedLockStatements<'_> {
         self.free(&lease.name, &written_by(lease.attempt_id))
     }
 
-    pub(super) fn force_release(&self, name: &Name, foreign: bool) -> Script {
-        let own = format!("locked_by LIKE '%{MARKER}%'");
-        self.free(name, if foreign { "true" } else { &own })
+    /// Frees the lock unless it has been taken since `seen`, so that a late copy spares the next holder.
+    pub(super) fn force_release(&self, name: &Name, seen: &ShedLockRow, foreign: bool) -> Script {
+        let may_free =
+            if foreign { "true".to_owned() } else { format!("locked_by LIKE '%{MARKER}%'") };
+        self.free(name, &format!("{may_free} AND {}", self.is_unchanged(seen)))
     }
 
     /// Moves a lease, which may shorten it. A repeated request can only extend it.
@@ -125,6 +127,11 @@ impl ShedLockStatements<'_> {
             self.locked_at_us(),
             self.table
         )
+    }
+
+    /// Returns the condition that the lock has not been taken since `seen` was read.
+    fn is_unchanged(&self, seen: &ShedLockRow) -> String {
+        format!("{} = {}", self.locked_at_us(), seen.locked_at_us)
     }
 
     fn locked_at_us(&self) -> String {

@@ -272,11 +272,14 @@ impl QueueBackend for ShedLockStore {
                 return Err(self.capabilities.unsupported("fencing tokens", name));
             }
             // A transaction would create the table, with an operator as its owner.
-            if self.read(self.sql().await?.read(name)).await?.is_empty() {
+            let sql = self.sql().await?;
+            let Some(seen) = self.read(sql.read(name)).await?.pop() else {
                 return Ok(ForceReleaseResult::NotHeld);
-            }
-            let rows = self.query(self.sql().await?.force_release(name, options.foreign)).await?;
-            match rows.into_iter().next().filter(ShedLockRow::is_held) {
+            };
+            let rows = self.query(sql.force_release(name, &seen, options.foreign)).await?;
+            let is_target =
+                |row: &ShedLockRow| row.is_held() && row.locked_at_us == seen.locked_at_us;
+            match rows.into_iter().next().filter(is_target) {
                 None => Ok(ForceReleaseResult::NotHeld),
                 Some(row) if row.attempt.is_none() && !options.foreign => {
                     Err(Error::invalid_input(format!(
