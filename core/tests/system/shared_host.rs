@@ -266,7 +266,8 @@ fn audit_file_is_not_redirected(shared: &Path) {
     owned_by(ATTACKER, link(shared.join("parent"), &private));
     owned_by(ATTACKER, file(shared.join("planted"), ""));
     fs::hard_link(file(shared.join("target"), ""), shared.join("hard")).expect("create a link");
-    for path in ["link", "parent/audit", "planted", "hard"] {
+    owned_by(ATTACKER, directory(shared.join("logs"), 0o755));
+    for path in ["link", "parent/audit", "planted", "hard", "logs/audit"] {
         AuditFile::open(shared.join(path)).expect_err(path);
     }
     assert_eq!(count_files(&private), 0);

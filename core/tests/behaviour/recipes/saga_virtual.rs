@@ -330,7 +330,8 @@ async fn start_is_idempotent_until_the_retention_ends(
     let error = saga.start("1", Some(b"other")).await.expect_err("another input");
     assert!(error.message().contains("another input"), "{error}");
     let _ = finish(saga.start("2", Some(br#"{"a":[30.0],"b":1}"#)).await.expect("start")).await;
-    let _ = finish(saga.start("2", Some(br#"{"b": 1, "a": [30]}"#)).await.expect("equal JSON")).await;
+    let _ =
+        finish(saga.start("2", Some(br#"{"b": 1, "a": [30]}"#)).await.expect("equal JSON")).await;
     saga.start("2", Some(br#"{"a":[31],"b":1}"#)).await.expect_err("other JSON");
     sleep(runtime, seconds(61)).await;
     assert_eq!(saga.status("1").await.expect("read"), None);

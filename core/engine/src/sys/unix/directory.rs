@@ -74,6 +74,7 @@ impl Directory {
     /// As for [`of_file`](Self::of_file) and [`check_file`](Self::check_file).
     pub fn open_file(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
         let (directory, name) = Self::of_file(path, false)?;
+        directory.check_not_planted()?;
         if !is_shared(&directory.metadata) {
             return options.open(directory.join(name));
         }
