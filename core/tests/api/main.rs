@@ -29,6 +29,7 @@ mod outage_policy;
 mod outages;
 mod processes;
 mod recipes_virtual;
+mod refusals;
 mod registry;
 mod scale;
 mod stalled;

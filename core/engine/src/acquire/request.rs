@@ -164,6 +164,7 @@ impl Attempt {
             // The request below is polled first.
             place.mark_sent();
             wait.queued.wait().await;
+            self.set_has_worked();
             if let Some(call) = call {
                 Box::pin(self.observe_wait(call, &request.name)).await;
             }
@@ -226,6 +227,7 @@ impl Attempt {
         grant: &Grant,
         options: &LockOptions,
     ) -> Arc<LeaseState> {
+        self.set_has_worked();
         let state = self.runtime.watchdog.register(&self.store, lease, grant, options);
         if let Some(owner) = options.owner {
             self.acquirer.backlogs.on_lease(owner, &state);

@@ -2,6 +2,7 @@
 
 use std::any::{Any, TypeId};
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::SetOnce;
@@ -30,6 +31,7 @@ pub(crate) struct ClientContext {
     pub(crate) breaker: Arc<CircuitBreaker>,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) closing: SetOnce<Closing>,
+    has_worked: AtomicBool,
     verifier: Arc<Verifier>,
     extensions: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
@@ -54,6 +56,7 @@ impl ClientContext {
             breaker: Arc::new(breaker),
             monitor,
             closing: SetOnce::new(),
+            has_worked: AtomicBool::new(false),
             verifier: Verifier::new(&runtime, &store),
             extensions: Mutex::default(),
             runtime,
@@ -68,6 +71,15 @@ impl ClientContext {
         let mut extensions = lock(&self.extensions);
         let value = extensions.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
         Arc::clone(value).downcast().expect("each value is stored under its own type")
+    }
+
+    /// Returns whether this client has held or awaited a lock, or has started a job.
+    pub(crate) fn has_worked(&self) -> bool {
+        self.has_worked.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_has_worked(&self) {
+        self.has_worked.store(true, Ordering::Relaxed);
     }
 
     /// Returns the retry state for a call that waits until `deadline`, or does not wait.

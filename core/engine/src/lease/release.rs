@@ -13,13 +13,16 @@ use futures_util::future::join_all;
 use smallvec::{SmallVec, smallvec};
 
 use super::{Inner, Lease, Successors};
-use crate::LostReason;
-use crate::runtime::timeout_at;
-use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
+use crate::runtime::{Backoff, timeout_at};
+use crate::store::{LeaseRef, ReleaseResponse, RenewResponse, Store};
+use crate::sys::{BootTime, Env};
 use crate::watchdog::{InFlightGuard, LeaseState, Runtime, release_or_keep};
+use crate::{ErrorKind, LostReason, Result};
 
 /// How long a caller waits for a release before it continues in the background.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(20);
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// One value for each lease of a release, of which there is usually one.
 type PerLease<T> = SmallVec<[T; 1]>;
@@ -61,7 +64,7 @@ impl Lease {
     /// It is idempotent and never affects another holder's lease. A reentrant lock stays held until
     /// its owner's last lease is released.
     ///
-    /// It waits for the store for at most one second, and not past the lease's deadline. After
+    /// It waits and retries for at most one second, and not past the lease's deadline. After
     /// that, or if the future is dropped, the release continues in the background.
     pub async fn release(&self) -> ReleaseStatus {
         match self.begin_release() {
@@ -195,6 +198,43 @@ pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
     statuses
 }
 
+/// Repeats a release until the store responds. The reaper would too, but a serverless function is frozen
+/// as soon as it has returned.
+async fn release_with_retries(
+    store: &dyn Store,
+    env: &Env,
+    leases: &[LeaseRef],
+    keep_until: &[BootTime],
+    in_doubt: bool,
+) -> Result<Vec<ReleaseResponse>> {
+    let mut backoff = None;
+    let mut may_have_released = false;
+    let mut responses = loop {
+        let error = match release_or_keep(store, env, leases, keep_until, in_doubt).await {
+            Ok(responses) => break responses,
+            Err(error) => error,
+        };
+        match error.kind() {
+            ErrorKind::StoreUnavailable => may_have_released = true,
+            ErrorKind::StoreFailed => {}
+            _ => return Err(error),
+        }
+        let backoff = backoff.get_or_insert_with(|| {
+            let name = &leases[0].name;
+            let locks = leases.len();
+            tracing::info!(%name, locks, %error, "release failed; retrying");
+            Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY)
+        });
+        env.sleep_until(backoff.next(env)).await;
+    };
+    for response in &mut responses {
+        if may_have_released && *response == ReleaseResponse::NotHeld {
+            *response = ReleaseResponse::Released;
+        }
+    }
+    Ok(responses)
+}
+
 /// Releases leases of one store, all or none of which are in doubt. It waits at most until the last of
 /// their deadlines.
 async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<ReleaseStatus> {
@@ -206,7 +246,7 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
     let last = guards.iter().map(|guard| guard.state.deadline()).max().unwrap_or_default();
     let deadline = last.min(env.now() + RELEASE_TIMEOUT);
     let keep_until: PerLease<_> = guards.iter().map(|guard| guard.state.keep_until()).collect();
-    let release = release_or_keep(&**store, env, &leases, &keep_until, in_doubt);
+    let release = release_with_retries(&**store, env, &leases, &keep_until, in_doubt);
     let mut release = pin!(timeout_at(env, deadline, release));
     let response = poll_fn(|context| {
         let response = release.as_mut().poll(context);
@@ -214,16 +254,8 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
         guards.iter_mut().for_each(ReleaseGuard::notify_successors);
         response
     });
-    let responses = match response.await {
-        Some(Ok(responses)) => responses,
-        failed => {
-            if let Some(Err(error)) = failed {
-                let name = &leases[0].name;
-                let locks = leases.len();
-                tracing::info!(%name, locks, %error, "release failed; retrying");
-            }
-            return smallvec![ReleaseStatus::Pending; leases.len()];
-        }
+    let Some(Ok(responses)) = response.await else {
+        return smallvec![ReleaseStatus::Pending; leases.len()];
     };
     let mut statuses: PerLease<_> = smallvec![ReleaseStatus::Pending; leases.len()];
     for (index, response) in responses.iter().enumerate().take(leases.len()) {

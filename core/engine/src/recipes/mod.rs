@@ -22,6 +22,7 @@ mod election;
 mod job;
 mod rate_limiter;
 mod record;
+mod refusal;
 mod registry;
 mod release_request;
 mod saga;

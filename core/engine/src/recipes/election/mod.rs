@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::record;
+use super::refusal::RefusalRetry;
 use crate::client::KvClient;
 use crate::client::UpdateAction;
 use crate::runtime::timeout_at;
@@ -182,28 +183,44 @@ impl Campaign {
         }
         self.lock.validate_for_election(&name)?;
         let kv_client = self.election.client.kv_client()?;
-        // Reject a name that another recipe uses before waiting.
         let env = &kv_client.runtime.env;
         let until = self.lock.wait_deadline(env);
-        let attempt = self.election.client.attempt()?;
-        let reader = kv_client.until(until);
-        let policy = self.lock.options().on_unavailable;
-        let entry = attempt.fail_fast(policy, &name, Box::pin(reader.get(&name))).await?;
-        record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
         if no_wait {
+            self.check_name(&name, &kv_client.until(until)).await?;
             let lease = kv_client.unless_closing(self.lock.clone().try_acquire()).await?;
             let Ok(lease) = lease else { return Ok(None) };
             return self.take_office(lease, &kv_client, until).await.map(Some);
         }
+        let mut refusals = RefusalRetry::new(&kv_client, &name, self.lock.options());
         loop {
-            let acquire = self.lock.clone().with_remaining_wait(until, env).acquire();
-            let lease = kv_client.unless_closing(acquire).await?;
-            match self.take_office(lease, &kv_client, until).await {
+            match self.wait_and_lead(&name, &kv_client, until).await {
+                Ok(leadership) => return Ok(Some(leadership)),
                 // The caller never led, and its wait covers the outage.
                 Err(error) if error.is_lapse() && env.now() < until => {}
-                result => return result.map(Some),
+                Err(error) => refusals.backoff(error).await?,
             }
         }
+    }
+
+    /// Rejects a name that another recipe uses.
+    async fn check_name(&self, name: &Name, reader: &KvClient) -> Result<()> {
+        let attempt = self.election.client.attempt()?;
+        let policy = self.lock.options().on_unavailable;
+        let entry = attempt.fail_fast(policy, name, Box::pin(reader.get(name))).await?;
+        record::read::<LeaderRecord>(RECORD_TAG, name, entry.as_ref()).map(drop)
+    }
+
+    async fn wait_and_lead(
+        &self,
+        name: &Name,
+        kv_client: &KvClient,
+        until: BootTime,
+    ) -> Result<Leadership> {
+        self.check_name(name, &kv_client.until(until)).await?;
+        let acquire =
+            self.lock.clone().with_remaining_wait(until, &kv_client.runtime.env).acquire();
+        let lease = kv_client.unless_closing(acquire).await?;
+        self.take_office(lease, kv_client, until).await
     }
 
     /// Proclaims the first value, at the latest by `until`.

@@ -10,6 +10,7 @@ use super::state::{JobRecord, Plan};
 use super::{Control, Job, JobRun, JobStatus, MissedTicks, Tick, open_record};
 use crate::client::{KvClient, UpdateAction};
 use crate::lease::Scope;
+use crate::recipes::refusal::RefusalRetry;
 use crate::runtime::run_unless;
 use crate::sys::wall_time;
 use crate::{Error, ErrorKind, Lease, Name, Result};
@@ -93,6 +94,7 @@ impl<'a> Claimer<'a> {
     }
 
     async fn claim_with_retries(&self) -> Result<Tick> {
+        let mut refusals = RefusalRetry::new(&self.kv_client, &self.name, self.job.lock.options());
         loop {
             match self.wait_and_claim().await {
                 Ok(Some(tick)) => return Ok(tick),
@@ -106,7 +108,7 @@ impl<'a> Claimer<'a> {
                     };
                     self.unless_stopped(delay).await?;
                 }
-                Err(error) => return Err(error),
+                Err(error) => self.unless_stopped(refusals.backoff(error)).await?,
             }
         }
     }
@@ -206,6 +208,7 @@ impl<'a> Claimer<'a> {
             record.write((record.clone(), missed))
         });
         let (record, missed) = update.await?;
+        self.kv_client.set_has_worked();
         self.control.since_us.get_or_init(|| record.since_us);
         self.report_missed(missed);
         Ok(record)

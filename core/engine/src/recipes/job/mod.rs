@@ -236,8 +236,8 @@ impl Job {
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid,
-    /// [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or a permanent store
-    /// error.
+    /// [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or
+    /// [`StoreFailed`](ErrorKind::StoreFailed) if the store refuses a client that has never worked.
     pub async fn next_tick(&self) -> Result<Option<Tick>> {
         match async { Claimer::new(self)?.next_tick().await }.await {
             Err(error) if error.kind() == ErrorKind::ShutDown => Ok(None),

@@ -12,6 +12,7 @@ use super::watcher::LeaseKey;
 use super::{Member, Members, Metadata, RECORD_TAG, Service, lock_name, read_members};
 use crate::client::{KvClient, UpdateAction};
 use crate::recipes::record;
+use crate::recipes::refusal::RefusalRetry;
 use crate::runtime::timeout_at;
 use crate::store::KvEntry;
 use crate::sys::{BoxFuture, lock};
@@ -107,15 +108,20 @@ impl RegistrationBuilder {
         let id = self.id.unwrap_or_else(|| hex_id(env.attempt_id().as_bytes()));
         let lock = self.service.client.lock(lock_name(&service, &id)?).with_options(self.options);
         let until = lock.wait_deadline(&env);
-        let ended = self.service.watch().find_ended(&kv_client.until(until)).await?;
+        let mut refusals = RefusalRetry::new(&kv_client, &service, lock.options());
         loop {
-            let acquire = lock.clone().with_remaining_wait(until, &env).acquire();
-            let lease = kv_client.unless_closing(acquire).await?;
-            let registration = Registration::new(lease, &kv_client, &service, &id);
-            match registration.publish(self.metadata.clone(), &ended).await {
+            let register = async {
+                let ended = self.service.watch().find_ended(&kv_client.until(until)).await?;
+                let acquire = lock.clone().with_remaining_wait(until, &env).acquire();
+                let lease = kv_client.unless_closing(acquire).await?;
+                let registration = Registration::new(lease, &kv_client, &service, &id);
+                registration.publish(self.metadata.clone(), &ended).await.map(|()| registration)
+            };
+            match register.await {
+                Ok(registration) => return Ok(registration.refreshed()),
                 // The instance was never listed, and the wait covers the outage.
                 Err(error) if error.is_lapse() && env.now() < until => {}
-                result => return result.map(|()| registration.refreshed()),
+                Err(error) => refusals.backoff(error).await?,
             }
         }
     }
