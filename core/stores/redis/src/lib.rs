@@ -36,6 +36,7 @@ mod rate_limit;
 #[cfg(feature = "native")]
 mod redlock;
 mod replication;
+#[cfg(feature = "native")]
 mod reply_limit;
 mod scripts;
 #[cfg(feature = "native")]
