@@ -149,7 +149,7 @@ impl Database {
         let decide = move |rows| {
             let sql = &connector.sql;
             let (mut locks, at) = LockRows::parse(rows, own)?;
-            if locks.0.len() != limits.len() {
+            if !locks.0.keys().eq(limits.keys()) {
                 return Err(row_was_deleted());
             }
             let mut handoffs = Vec::new();
