@@ -30,6 +30,7 @@ ASYNC_ATTEMPTS: dict[str, Callable[[_Acquirable[Any]], Awaitable[object]]] = {
     "wait": lambda lock: lock.acquire_async(),
     "with": lambda lock: lock.__aenter__(),
     "wait_for": lambda lock: asyncio.wait_for(lock.acquire_async(timeout=TIMEOUT), 0.01),
+    "never started": lambda lock: asyncio.wait_for(lock.acquire_async(), 0),
     "task": lambda lock: asyncio.create_task(lock.acquire_async()),
 }
 

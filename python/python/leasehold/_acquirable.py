@@ -148,7 +148,11 @@ class _Acquirable(ContextManager, Generic[_L]):
             >>> asyncio.run(main())
             released
         """
-        return self._acquire_async(blocking, timeout, current_caller(), _call_site())
+        creator = current_caller()
+        site = _call_site()
+        # It counts as refused until it succeeds, because its creator can stop waiting for it.
+        self._record_refusal((creator,), site)
+        return self._acquire_async(blocking, timeout, creator, site)
 
     async def _acquire_async(
         self, blocking: bool, timeout: Duration | None, creator: object, site: _CallSite
@@ -332,6 +336,8 @@ class _Acquirable(ContextManager, Generic[_L]):
         if lease is None:
             self._record_refusal(callers, site)
             return None
+        for caller in callers:
+            self._refusals.pop(weakref.ref(caller), None)
         caller = callers[0]
         is_full = len(self._acquired) >= _MAX_TRACKED
         # Other threads may change the dictionary, so iterate over a copy.
