@@ -11,7 +11,7 @@ pub(super) fn check_missing_file(path: &Path) -> Result<Finding> {
     let resolved = match Location::find(path) {
         Ok(location) => location.public_path(""),
         Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => path.to_owned(),
-        Err(cause) => return Err(cannot_open(path, &cause)),
+        Err(cause) => return Err(cannot_open(path, cause)),
     };
     let dir = resolved.ancestors().find(|dir| dir.is_dir()).unwrap_or_else(|| Path::new("."));
     reject_network_fs(path, dir)?;

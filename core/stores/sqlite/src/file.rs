@@ -41,7 +41,7 @@ impl<'a> Location<'a> {
     /// Creates the database's directory with mode 0700 if it is missing, and rejects a path that cannot
     /// safely hold the database.
     pub(super) fn prepare(path: &'a Path) -> Result<Self> {
-        let failed = |cause| cannot_open(path, &cause);
+        let failed = |cause| cannot_open(path, cause);
         let (directory, name) = Directory::of_file(path, true).map_err(failed)?;
         let database = metadata_if_exists(&directory.join(&name)).map_err(failed)?;
         if database.as_ref().is_some_and(Metadata::is_dir) {
@@ -124,8 +124,8 @@ impl<'a> Location<'a> {
     }
 }
 
-pub(super) fn cannot_open(path: &Path, cause: &io::Error) -> Error {
-    db_error(path, &format!("cannot be opened: {cause}"))
+pub(super) fn cannot_open(path: &Path, cause: io::Error) -> Error {
+    db_error(path, &format!("cannot be opened: {cause}")).with_source(cause)
 }
 
 fn metadata_if_exists(path: &Path) -> io::Result<Option<Metadata>> {
