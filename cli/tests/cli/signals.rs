@@ -97,29 +97,23 @@ fn lock_is_held_until_other_users_process_exits() {
         (trap "" TERM; sleep 60) &
         "$HERE/sudo" --reuid 0 --clear-groups sh -c 'echo ready; read x <&3; echo done' &
         wait"#;
-    let mut command = Command::new("setpriv");
-    command.args(unprivileged_args).arg(run).args([
-        "run",
-        "x",
-        "--ttl",
-        "3s",
-        "--kill-after",
-        "100ms",
-    ]);
-    command.args(["--", "sh", "-c", script]);
-    fixture.configure(&mut command);
-    let mut process = TestProcess::start(command);
+    let start_unprivileged = |options: &[&str], script: &str| {
+        let mut command = Command::new("setpriv");
+        command.args(unprivileged_args).arg(&run).args(["run", "x"]).args(options);
+        command.args(["--", "sh", "-c", script]);
+        fixture.configure(&mut command);
+        TestProcess::start(command)
+    };
+    let mut process = start_unprivileged(&["--ttl", "3s", "--kill-after", "100ms"], script);
     assert_eq!(process.read_line(), "ready");
     process.send(Signal::TERM);
     // Wait much longer than `--kill-after`.
-    let lock = fixture.client().lock("x").wait(std::time::Duration::from_secs(1));
-    let error =
-        lock.acquire_blocking().expect_err("the lock should be held while the root process runs");
-    assert_eq!(error.kind(), leasehold::ErrorKind::Timeout, "{error:?}");
+    let contender = start_unprivileged(&["--wait", "1s"], "true").finish();
+    assert_eq!(contender.code(), Some(75), "the lock should be held while the root process runs");
     process.write_line("");
     assert_eq!(process.read_line(), "done");
     assert_eq!(process.finish().code(), Some(143));
-    assert!(fixture.is_free("x"));
+    assert_eq!(start_unprivileged(&["--wait", "0"], "true").finish().code(), Some(0));
 }
 
 #[test]

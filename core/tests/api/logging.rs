@@ -169,6 +169,8 @@ async fn a_tick_that_is_claimed_but_never_run_is_a_warning() {
     let (_store, client, log, _guard) = set_up();
     let job = client.scheduled("job", Schedule::every(seconds(5)).unwrap());
     drop(job.try_tick().await.unwrap());
+    // A background task writes it.
+    tokio::task::yield_now().await;
     let [warning] = &log.at(Level::WARN)[..] else { panic!("{:?}", log.at(Level::WARN)) };
     assert!(warning.contains("abandoned"), "{warning}");
 }
