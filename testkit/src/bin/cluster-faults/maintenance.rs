@@ -31,10 +31,9 @@ impl Deployment {
     pub(crate) fn switch_over(&mut self) {
         let old = self.primary;
         self.primary = Host(1 - old.0);
-        let committed = self.connect(old).run("SET GLOBAL read_only = ON; SELECT @@gtid_executed");
+        let committed = self.demote(old);
         let mut new = self.connect(self.primary);
-        let timed_out =
-            new.run(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{}', 60)", committed[0]));
+        let timed_out = new.run(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{committed}', 60)"));
         assert_eq!(
             timed_out,
             ["0"],
@@ -42,6 +41,18 @@ impl Deployment {
         );
         new.run("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF");
         self.follow_primary(old);
+    }
+
+    /// Makes a MySQL server read-only, and returns its GTID set. An administrator's statements that
+    /// are already running still commit, and would break replication if they were left behind.
+    fn demote(&self, host: Host) -> String {
+        let mut admin = self.connect(host);
+        let at_once = admin.run("SET GLOBAL read_only = ON; SELECT @@gtid_executed").remove(0);
+        sleep(Duration::from_secs(1));
+        let committed = admin.run("SELECT @@gtid_executed").remove(0);
+        let late = admin.run(&format!("SELECT GTID_SUBTRACT('{committed}', '{at_once}')"));
+        println!("  committed after the demotion: {late:?}");
+        committed
     }
 
     /// Makes a MySQL server a replica.
