@@ -27,7 +27,7 @@ const PROPOSALS: &str = "etcd_server_proposals_committed_total";
 const CALLS: &str = "grpc_server_started_total";
 
 /// Returns for each prefix the sum of the series that start with it.
-fn metrics<const N: usize>(cluster: &EtcdCluster, prefixes: [&str; N]) -> [u64; N] {
+pub(super) fn metrics<const N: usize>(cluster: &EtcdCluster, prefixes: [&str; N]) -> [u64; N] {
     let mut stream = TcpStream::connect(cluster.address(0)).expect("a connection");
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").expect("a request");
     let mut text = String::new();

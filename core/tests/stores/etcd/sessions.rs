@@ -9,6 +9,7 @@ use leasehold_testkit::proxy::{Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
 use leasehold_testkit::{ManualClock, ManualPoller};
 
+use super::costs::metrics;
 use super::{
     Group, LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually,
     is_busy, keys, lease_id,
@@ -60,9 +61,10 @@ fn a_waiter_starts_with_a_fresh_session(cluster: &EtcdCluster) {
     let holder = connect(&cluster.url());
     let ahead = acquire(&holder, "x", LONG);
     let mut waiter = ManualPoller::new(client.lock("x").ttl(LONG).acquire());
-    eventually("the waiter is queued", || {
+    // Its key exists before it has the response, which the clock's step would then time out.
+    eventually("the waiter watches the holder", || {
         assert!(waiter.poll().is_pending());
-        keys(cluster, "x/").len() == 2
+        metrics(cluster, ["etcd_debugging_mvcc_watcher_total"]) != [0]
     });
     clock.advance(LONG / 4);
     assert!(waiter.poll().is_pending());
