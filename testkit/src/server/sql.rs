@@ -345,8 +345,8 @@ impl SqlServer {
         command.arg("--no-defaults").arg(format!("--datadir={}", self.data_dir().display()));
         // At startup, a server deletes the temporary tables in this directory, including others'.
         command.arg(format!("--tmpdir={}", self.dir().display()));
-        // Use little memory, and avoid native AIO, which containers may forbid.
-        command.args(["--innodb-buffer-pool-size=16M", "--innodb-use-native-aio=0"]);
+        // Containers may forbid native AIO.
+        command.arg("--innodb-use-native-aio=0");
         command.args(["--innodb-flush-log-at-trx-commit=0", "--performance-schema=OFF"]);
         // Far from UTC, because nothing may depend on the time zone.
         command.arg("--default-time-zone=+09:00");
