@@ -14,7 +14,7 @@ use leasehold_testkit::server::AwsServer;
 use super::{Case, forward, response, serve};
 use crate::doctor::assert_findings;
 use crate::records;
-use crate::support::{TIMEOUT, acquire, acquire_error, connect};
+use crate::support::{TIMEOUT, acquire, acquire_error, connect, eventually};
 
 pub(super) const SEAWEEDFS_CASES: &[Case] = cases![server_that_enforces_all_conditions_is_swept];
 pub(super) const MINIO_CASES: &[Case] = cases![
@@ -28,6 +28,7 @@ pub(super) const MINIO_CASES: &[Case] = cases![
     record_of_another_name_is_not_overwritten,
     doctor_finds_a_server_that_rejects_every_update,
     listing_outlasts_the_timeout_of_a_request,
+    listing_reads_only_the_objects_that_have_changed,
     requests_are_counted,
     one_try_replaces_a_dead_holder,
 ];
@@ -193,4 +194,27 @@ fn requests_are_counted(server: &AwsServer) {
 
 fn one_try_replaces_a_dead_holder(server: &AwsServer) {
     records::assert_one_try_replaces_a_dead_holder(&server.url());
+}
+
+fn listing_reads_only_the_objects_that_have_changed(server: &AwsServer) {
+    let address = server.address();
+    let reads = Arc::new(AtomicU32::new(0));
+    let proxy = serve({
+        let reads = Arc::clone(&reads);
+        move |request| {
+            reads.fetch_add(request.contains("/scanned-idle").into(), Ordering::Relaxed);
+            forward(address, request)
+        }
+    });
+    let user = connect(&server.url());
+    for name in ["scanned-idle", "scanned-used"] {
+        block_on(acquire(&user, name, TIMEOUT).release());
+    }
+    let dashboard = connect(&server.url_at(&proxy.to_string()));
+    let count = || block_on(dashboard.list("scanned-", None, 10)).expect("a listing").len();
+    eventually("the locks are free", || count() == 0);
+    let before = reads.load(Ordering::Relaxed);
+    let _lease = acquire(&user, "scanned-used", TIMEOUT);
+    assert_eq!(count(), 1);
+    assert!(before > 0 && reads.load(Ordering::Relaxed) == before);
 }

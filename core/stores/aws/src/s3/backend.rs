@@ -1,9 +1,11 @@
 //! Implements [`RecordBackend`] on a bucket.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use leasehold_engine::raw::Env;
+use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{BoxFuture, Finding, Result};
 use leasehold_record::{
     Dated, Key, ListQuery, Page, Record, RecordBackend, Stored, Traffic, Version,
@@ -13,6 +15,7 @@ use tokio::sync::OnceCell;
 
 use super::S3Url;
 use super::bucket::{Bucket, Listed};
+use super::cache::ListedObjects;
 use super::keys::{list_prefix, object_key};
 use crate::probe::{Probe, WRONG_VERSION};
 
@@ -25,13 +28,20 @@ pub(super) struct S3Backend {
     pub(super) bucket: Bucket,
     probe: Probe,
     can_sweep: OnceCell<bool>,
+    listed: Mutex<ListedObjects>,
 }
 
 impl S3Backend {
     pub(super) fn new(url: &S3Url, env: &Env) -> Result<Self> {
         let probe = Probe::new(url.options.endpoint.clone());
         let bucket = Bucket::new(url, env)?;
-        Ok(Self { env: env.clone(), bucket, probe, can_sweep: OnceCell::new() })
+        Ok(Self {
+            env: env.clone(),
+            bucket,
+            probe,
+            can_sweep: OnceCell::new(),
+            listed: Mutex::default(),
+        })
     }
 
     pub(super) async fn ensure_conditional_writes(&self) -> Result<()> {
@@ -64,7 +74,11 @@ impl S3Backend {
         if object.key.matches('/').count() != 1 || !object.key.chars().all(is_plain) {
             return Ok(None);
         }
-        let found = self.bucket.get(&object.key, Traffic::Requests).await?.value;
+        let mut found = lock(&self.listed).get_unchanged(object);
+        if found.is_none() {
+            found = self.bucket.get(&object.key, Traffic::Requests).await?.value;
+            found.as_ref().inspect(|found| lock(&self.listed).insert(&object.key, found));
+        }
         Ok(found.and_then(|(json, version)| {
             Some(Stored { record: Record::decode(&json, &object.key).ok()?, version })
         }))

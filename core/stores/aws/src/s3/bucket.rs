@@ -43,6 +43,7 @@ pub(super) struct Listed {
     /// Without the URL's prefix.
     pub(super) key: String,
     pub(super) last_modified: String,
+    pub(super) e_tag: Option<String>,
 }
 
 impl Listing {

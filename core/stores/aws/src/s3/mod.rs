@@ -2,6 +2,7 @@
 
 mod backend;
 pub(crate) mod bucket;
+mod cache;
 mod diagnose;
 mod keys;
 mod url;
