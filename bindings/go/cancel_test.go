@@ -132,3 +132,17 @@ func TestCancelledDetachFreesTheLock(t *testing.T) {
 	expectError(t, err, context.Canceled)
 	awaitUnused(t, client, "a")
 }
+
+func TestRecipeDoesNotOutlastItsContextInAnOutage(t *testing.T) {
+	store, client := newTestStore()
+	cache := must(leasehold.NewCache[int](client, "a", leasehold.CacheConfig{TTL: time.Minute}))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	// The store's clock stands still, so nothing else would end the call.
+	_, err := cache.WriteThrough(ctx, "key", func(context.Context) (int, error) {
+		store.SetOutage(true)
+		cancel()
+		return 1, nil
+	})
+	expectError(t, err, context.Canceled)
+}

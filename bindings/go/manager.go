@@ -76,7 +76,8 @@ func (m *Manager) Revoke(ctx context.Context, name string, r RequestRelease) (Re
 	return call(ctx, m.handle, msgRevoke{Request: r.spec(name)})
 }
 
-// Health checks all stores concurrently, for at most 5 s. It returns the results, including failures, in name order.
+// Health checks all stores concurrently. A silent one fails after 5 s.
+// It returns the results, including failures, in name order.
 func (m *Manager) Health(ctx context.Context) ([]StoreHealth, error) {
 	return call(ctx, m.handle, msgCheckHealth{})
 }

@@ -104,7 +104,7 @@ func infallible[Response any](h *native.Handle, m request[Response]) Response {
 func awaitResponse[Response any](ctx context.Context, operation native.Operation) (response Response, err error) {
 	defer operation.Free()
 	if !await(ctx, operation) {
-		return response, cancelled(ctx)
+		return response, unanswered(ctx)
 	}
 	return takeResponse[Response](ctx, operation)
 }
@@ -139,7 +139,7 @@ func awaitLease(ctx context.Context, h *native.Handle, start func(*native.Handle
 	// This releases a lease that is granted, but not taken.
 	defer operation.Free()
 	if !await(ctx, operation) {
-		return nil, cancelled(ctx)
+		return nil, unanswered(ctx)
 	}
 	granted, err := operation.Lease()
 	switch {
@@ -172,6 +172,16 @@ func await(ctx context.Context, operation native.Operation) bool {
 	case <-time.After(deadlineGrace):
 		return false
 	}
+}
+
+// unanswered returns the error for an operation that has outlasted ctx. The core exceeds a wait only while
+// its first request has no response.
+func unanswered(ctx context.Context) error {
+	if !isWait(ctx) || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return cancelled(ctx)
+	}
+	err := &Error{Code: ErrStoreUnavailable, Message: "the store did not respond before the context's deadline", Retryable: true}
+	return err.endedBy(ctx)
 }
 
 // failed converts the error of an operation, and adds that of ctx if it has ended.
