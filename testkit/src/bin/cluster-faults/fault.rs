@@ -14,6 +14,8 @@ pub(crate) enum Fault {
     Kill,
     /// The victim is paused for most of a ttl, resumes, and is then cut off with a follower.
     PauseThenSplit,
+    /// Every server stalls again and again, which delays its responses.
+    Delay,
     RollingRestart,
     /// The primary becomes a read-only replica of its replica, and keeps its connections.
     Switchover,
@@ -50,7 +52,7 @@ impl Fault {
             Kind::Postgres => vec![Split, Isolate, Pause, Kill, BlockedRow],
             Kind::Mysql => vec![Switchover, BlockedRow],
         };
-        faults.extend([RollingRestart, ClientClock, PauseClient, KillClient]);
+        faults.extend([Delay, RollingRestart, ClientClock, PauseClient, KillClient]);
         if let Ok(selected) = std::env::var("LEASEHOLD_FAULTS") {
             faults.retain(|fault| selected.split(',').any(|name| name == format!("{fault:?}")));
         }

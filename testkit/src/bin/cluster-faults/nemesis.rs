@@ -222,6 +222,10 @@ impl Run<'_> {
                 deployment.add_preferred_replica(leader);
                 network::partition(&[leader], &deployment.servers);
             }
+            Fault::Delay => {
+                stutter(&deployment.servers);
+                return Duration::ZERO;
+            }
             Fault::RollingRestart => {
                 deployment.restart_in_turn(random);
                 return Duration::ZERO;
@@ -281,6 +285,18 @@ impl Run<'_> {
         Host::all().into_iter().for_each(|host| host.signal(Signal::CONT));
         deployment.servers.clone().into_iter().for_each(|host| deployment.start(host));
         deployment.wait_until_healthy();
+    }
+}
+
+/// Delays responses without `netem`, which not every kernel has. No stall is long enough for an election.
+fn stutter(servers: &[Host]) {
+    const STALL: Duration = Duration::from_millis(600);
+    let end = now() + FAULT_DURATION;
+    while now() < end {
+        servers.iter().for_each(|server| server.signal(Signal::STOP));
+        sleep(STALL);
+        servers.iter().for_each(|server| server.signal(Signal::CONT));
+        sleep(STALL / 2);
     }
 }
 
