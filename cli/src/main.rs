@@ -40,5 +40,6 @@ fn main() -> ExitCode {
         Err(exit) => exit,
     };
     leasehold::release_all(EXIT_RELEASE_TIMEOUT);
+    leasehold::internal::report_unreleased();
     exit.finish()
 }

@@ -92,7 +92,10 @@ mod process {
     extern "C" fn at_exit() {
         // Use a new thread, because `shutdown` needs thread-locals and this thread's are destroyed.
         #[allow(clippy::disallowed_methods, reason = "sys::thread cannot be joined")]
-        let thread = std::thread::Builder::new().spawn(|| leasehold_ffi::shutdown(super::TIMEOUT));
+        let thread = std::thread::Builder::new().spawn(|| {
+            leasehold_ffi::shutdown(super::TIMEOUT);
+            leasehold_ffi::report_unreleased();
+        });
         if let Ok(thread) = thread {
             let _ = thread.join();
         }

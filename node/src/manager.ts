@@ -146,7 +146,7 @@ export class Manager extends ClientBase {
   }
 
   /**
-   * Checks all stores concurrently, within 5 s. A store's failure is part of its result.
+   * Checks all stores concurrently. A failure, such as 5 s of silence, is part of a store's result.
    *
    * @example
    * ```js

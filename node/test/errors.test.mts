@@ -84,7 +84,7 @@ test("causes are chained, and the caller is in the stack", async () => {
     assert.ok(error.message.includes(regularFile), error.message);
     assert.equal(error.retryable, false);
     assert.ok(error.cause instanceof Error);
-    assert.match(String(error.stack), /at caller/);
+    assert.match(String(error.stack), /at async caller/);
     return true;
   });
 });

@@ -10,6 +10,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) extern "C" fn release_all() {
     leasehold_ffi::release_all(TIMEOUT);
+    leasehold_ffi::report_unreleased();
 }
 
 #[allow(unsafe_code, reason = "pyo3 has no safe wrapper for Py_AtExit")]

@@ -25,6 +25,7 @@ from conftest import (
     collect_garbage,
     eventually,
     first_holder,
+    run_script,
     wait_for_waiters,
 )
 from leasehold import LockLost, LostReason, ReleaseStatus
@@ -368,6 +369,22 @@ def test_paused_server(redis: Redis, client: leasehold.Client) -> None:
         assert lease.release() is ReleaseStatus.LOST
         with client.lock("short", wait=TIMEOUT) as newer:
             assert newer.fencing_token > lease.fencing_token
+
+
+def test_lock_that_stays_held_at_exit_is_reported(redis: Redis) -> None:
+    program = """
+        import socket, sys, urllib.parse, leasehold
+        lease = leasehold.connect(sys.argv[1]).lock("kept", ttl=3600).acquire()
+        url = urllib.parse.urlsplit(sys.argv[1])
+        admin = socket.create_connection((url.hostname, url.port))
+        admin.sendall(b"CLIENT PAUSE 60000 WRITE\\r\\n")
+        admin.recv(5)
+        sys.exit(3)
+    """
+    code, _, errors = run_script(program, redis.direct_url)
+    redis.command("admin CLIENT UNPAUSE")
+    assert code == 3
+    assert errors.count('did not confirm the release of lock "kept"') == 1
 
 
 def test_server_restart_without_data(redis: Redis, client: leasehold.Client) -> None:

@@ -27,11 +27,8 @@ pub fn redis_at(url: &str, adjust: impl FnOnce(&mut RedisConfig)) -> Arc<dyn Que
     let url = redis_url(url);
     let mut config = RedisUrl::config(&url);
     adjust(&mut config);
-    redis_on(
-        TcpConnector::new(url),
-        &leasehold::raw::default_env().expect("start the runtime"),
-        &config,
-    )
+    let env = leasehold::raw::default_env().expect("start the runtime");
+    redis_on(TcpConnector::new(url, &env), &env, &config)
 }
 
 /// Parses a Redis URL.

@@ -22,6 +22,7 @@ mod random;
 mod scale;
 pub mod server;
 pub mod sim;
+pub mod slow;
 pub mod suite;
 mod tempdir;
 pub mod tier;

@@ -46,7 +46,7 @@ pub use handle::Handle;
 pub use id_table::IdTable;
 pub use lease::LeaseHandle;
 #[cfg(feature = "native")]
-pub use leasehold::internal::stop_renewing;
+pub use leasehold::internal::{report_unreleased, stop_renewing};
 pub use leasehold::raw::runtime::WriteBatch;
 pub use leasehold::{Error, ErrorKind};
 #[cfg(feature = "native")]

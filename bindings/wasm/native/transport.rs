@@ -84,7 +84,8 @@ impl Transport for JsTransport {
                 Some(Value::Array(replies)) if replies.len() == commands.len() => replies,
                 _ => return Err(malformed(commands.len())),
             };
-            if role == ConnectionRole::Requests {
+            // Over HTTP, a response says nothing about the other requests.
+            if role == ConnectionRole::Requests && !self.is_metered() {
                 self.last_response_nanos.store(self.env.now().as_nanos(), Ordering::Relaxed);
             }
             Ok(replies)

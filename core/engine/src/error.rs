@@ -157,7 +157,14 @@ impl Error {
 
     #[doc(hidden)]
     pub fn no_response() -> Self {
-        Self::new(ErrorKind::StoreUnavailable, "the store did not respond in time")
+        Self::new(ErrorKind::StoreUnavailable, Self::NO_RESPONSE)
+    }
+
+    const NO_RESPONSE: &str = "the store did not respond in time";
+
+    /// Returns whether a connection failed or stayed silent. A server's own message has no cause.
+    pub(crate) fn is_from_transport(&self) -> bool {
+        !self.causes().is_empty() || self.message() == Self::NO_RESPONSE
     }
 
     #[doc(hidden)]

@@ -13,7 +13,7 @@ pub use crate::runtime::spawn;
 #[cfg(feature = "native")]
 pub use crate::sys::{home::directory as home_directory, host_name};
 #[cfg(feature = "native")]
-pub use crate::watchdog::{flush_log, stop_renewing};
+pub use crate::watchdog::{flush_log, report_unreleased, stop_renewing};
 #[cfg(feature = "manager")]
 pub use crate::{
     lease::{LockUsage, UsageRegistry},

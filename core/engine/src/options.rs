@@ -32,9 +32,13 @@ pub const MAX_QUEUED: usize = 32;
 pub(crate) const DEFAULT_MAX_WAITERS: u32 = 10_000;
 /// The default of [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).
 pub(crate) const DEFAULT_DEADLOCK_SEARCH_DEPTH: u32 = 64;
-/// How long to wait for the response to a request. An acquire request times out only if the store
-/// responds to none of the client's requests for this long.
+/// The most renewals in flight to a store that has no batches.
+pub const MAX_SEPARATE_RENEWALS: usize = 64;
+/// How long a fast store may be silent before a request fails. It is the floor of a
+/// [time limit](Env::time_limit).
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for each round trip of a new connection. It is shorter, so that its error is the one reported.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The largest response that a client accepts. A larger one is from a damaged or hostile server.
 pub const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// How long the store rejects delayed requests of an attempt that has ended.

@@ -67,15 +67,18 @@ pub mod postgres_catalog {
 /// The defaults and limits on which clients and stores agree.
 pub mod limits {
     pub use crate::options::{
-        DEFAULT_TTL, HANDOFF_TTL, HEARTBEAT_INTERVAL, MAX_QUEUED, MAX_RESPONSE_BYTES, MAX_TTL,
-        MAX_WAIT, MIN_TTL, REQUEST_TIMEOUT, TOMBSTONE_TTL, WAITER_TTL, lock_delay,
+        CONNECT_TIMEOUT, DEFAULT_TTL, HANDOFF_TTL, HEARTBEAT_INTERVAL, MAX_QUEUED,
+        MAX_RESPONSE_BYTES, MAX_SEPARATE_RENEWALS, MAX_TTL, MAX_WAIT, MIN_TTL, REQUEST_TIMEOUT,
+        TOMBSTONE_TTL, WAITER_TTL, lock_delay,
     };
+    pub use crate::sys::MAX_TIME_LIMIT;
 }
 
 /// Timeouts, backoff and tasks, on the injected clock.
 pub mod runtime {
     pub use crate::runtime::{
-        Backoff, Lanes, WriteBatch, access_file, read_file, read_text_file, run_unless, timeout_at,
+        Backoff, Lanes, WriteBatch, access_file, connect_within_limit, excused, read_file,
+        read_text_file, run_unless, silence, timeout_at, within_limit,
     };
     #[cfg(feature = "native")]
     pub use crate::runtime::{io_handle, spawn_here};

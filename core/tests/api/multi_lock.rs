@@ -191,7 +191,7 @@ fn wait_times_out_if_store_is_unresponsive() {
     let (runtime, store, client) = instrumented_client();
     store.unresponsive.store(true, Ordering::Relaxed);
     let result = runtime.run(multi_lock(&client, &NAMES).wait(millis(300)).acquire());
-    assert_eq!(result.expect_err("store is unresponsive").kind(), ErrorKind::Timeout);
+    assert_eq!(result.expect_err("store is unresponsive").kind(), ErrorKind::StoreUnavailable);
 }
 
 /// This happens if the machine is suspended while the request is in flight.

@@ -224,9 +224,10 @@ fn short_waits_open_the_breaker() {
     for outage in OUTAGES {
         let it = Fixture::new();
         it.set(outage);
-        let call = |_| {
+        let call = |index| {
             let (result, elapsed) = it.timed(it.lock("x", Local).wait(SECOND / 10).acquire());
-            assert!(elapsed < SECOND / 5, "{elapsed:?}");
+            // The first call does not know of the outage.
+            assert!(elapsed < if index == 0 { 5 * SECOND } else { SECOND / 5 }, "{elapsed:?}");
             result.ok()
         };
         assert!((0..50).find_map(call).is_some_and(|lease| lease.is_degraded()), "{outage:?}");

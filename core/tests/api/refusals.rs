@@ -147,3 +147,18 @@ fn a_release_is_repeated_before_it_returns() {
         assert_eq!(runtime.run(lease.release()), ReleaseStatus::Released);
     }
 }
+
+#[test]
+fn observers_that_have_reported_outlive_a_denial() {
+    let (runtime, store, client, other) = set_up();
+    let mut leaders = client.election("a").observe();
+    let mut instances = client.service("b").watch();
+    assert!(runtime.run(leaders.recv()).unwrap().is_none());
+    assert!(runtime.run(instances.recv()).unwrap().is_empty());
+    let _leadership = runtime.run(other.election("a").campaign().acquire()).unwrap();
+    let _registration = runtime.run(other.service("b").register().into_future()).unwrap();
+    store.apply(Fault::DenyAll, seconds(60));
+    assert!(runtime.run(leaders.recv()).unwrap().is_some());
+    store.apply(Fault::DenyAll, seconds(60));
+    assert_eq!(runtime.run(instances.recv()).unwrap().len(), 1);
+}

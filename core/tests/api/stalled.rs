@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::{eventually, is_free, millis, seconds, wait_for_state};
 use leasehold::internal::SqliteStore;
+use leasehold::raw::limits::REQUEST_TIMEOUT;
 use leasehold::raw::queue::QueueBackend;
 use leasehold::raw::{AcquireRequest, BatchMode};
 use leasehold::{Client, ErrorKind, Lease, LockMode, LostReason, block_on};
@@ -70,6 +71,8 @@ fn enqueue(client: &Client, name: &str) -> Waiter {
     loop {
         assert!(waiter.poll().is_pending(), "the acquire should wait");
         if block_on(client.inspect(name)).expect("inspect succeeds").waiter_count > before {
+            // It has its response now, and starts its heartbeats.
+            assert!(waiter.poll().is_pending(), "the acquire should wait");
             return waiter;
         }
         assert!(waiter.wait_for_wake(seconds(30)), "nothing woke the acquire");
@@ -101,10 +104,8 @@ fn delete_atomically(dir: &Path) {
 fn wait_times_out_while_store_is_stalled() {
     let fixture = SqliteFixture::new();
     let writer_lock = fixture.block_writers();
-    // After 50 ms, a slow response is not yet an outage.
-    for (wait, expected) in
-        [(millis(50), ErrorKind::Timeout), (millis(700), ErrorKind::StoreUnavailable)]
-    {
+    // The first request may outlast the wait. The second call knows of the outage.
+    for (wait, limit) in [(millis(50), REQUEST_TIMEOUT), (millis(700), millis(700))] {
         let start = Instant::now();
         let error = fixture
             .client
@@ -113,23 +114,22 @@ fn wait_times_out_while_store_is_stalled() {
             .acquire_blocking()
             .expect_err("store is unresponsive");
         let elapsed = start.elapsed();
-        let overslept = expected == ErrorKind::Timeout && elapsed >= millis(500);
-        assert!(error.kind() == expected || overslept, "{error:?}");
+        assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
         assert!(error.message().contains("\"wait\""), "{error} should name the lock");
-        assert!(elapsed >= wait && elapsed <= wait + SLACK, "{elapsed:?}, not {wait:?}");
+        assert!(elapsed >= limit && elapsed <= limit + SLACK, "{elapsed:?}, not {limit:?}");
     }
     drop(writer_lock);
     wait_for_state(&fixture.other, "wait", "free", is_free);
 }
 
 #[test]
-fn grant_that_arrives_after_deadline_is_not_returned() {
+fn grant_that_arrives_after_deadline_is_renewed_first() {
     let fixture = SqliteFixture::new();
     let writer_lock = fixture.block_writers();
-    let mut acquire = ManualPoller::new(fixture.client.lock("late").ttl(millis(100)).try_acquire());
+    let mut acquire = ManualPoller::new(fixture.client.lock("late").ttl(seconds(2)).try_acquire());
     assert!(acquire.poll().is_pending(), "the database is locked");
     // Wait past the deadline, which counts from the time the request was sent.
-    std::thread::sleep(millis(200));
+    std::thread::sleep(millis(2100));
     drop(writer_lock);
     let result = loop {
         match acquire.poll() {
@@ -137,8 +137,7 @@ fn grant_that_arrives_after_deadline_is_not_returned() {
             std::task::Poll::Pending => assert!(acquire.wait_for_wake(seconds(30)), "no response"),
         }
     };
-    let error = result.expect_err("grant has expired");
-    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
+    assert!(result.expect("a response").expect("the lock is free").is_held());
     wait_for_state(&fixture.other, "late", "released", is_free);
 }
 

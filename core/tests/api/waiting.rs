@@ -190,7 +190,7 @@ fn delayed_grant_is_renewed_in_time() {
     let (runtime, store, client) = instrumented_client();
     *store.next_delay.lock().expect("not poisoned") = millis(4500);
     let lease = runtime.run(client.lock("late").ttl(seconds(6)).acquire()).expect("lock is free");
-    assert!(lease.remaining() < seconds(2));
+    assert!(lease.remaining() > seconds(5));
     runtime.advance(seconds(20));
     assert!(lease.is_held(), "{:?}", lease.lost_reason());
 }

@@ -20,6 +20,7 @@ mod names;
 mod recipes;
 mod recovery;
 mod scenarios;
+mod slow;
 mod tickets;
 mod universal;
 mod unsupported;
@@ -58,8 +59,8 @@ fn main() -> ExitCode {
 /// The slowest suites come first, so that the threads finish together.
 fn cases() -> Vec<(Scope, MatrixCase)> {
     let suites: [(Scope, &[&[Case]]); 7] = [
-        (Scope::Fixed(Tier::Soak), &[recovery::CASES]),
-        (Scope::Fixed(Tier::Rest), &[languages::ALL_LANGUAGES]),
+        (Scope::Fixed(Tier::Soak), &[recovery::CASES, slow::SOAK]),
+        (Scope::Fixed(Tier::Rest), &[slow::SAMPLE, languages::ALL_LANGUAGES]),
         (Scope::Essential, &[faults::CASES, languages::FORK]),
         (Scope::Sampled, &[languages::BASIC_LANGUAGES]),
         (Scope::Sampled, recipes::CASES),

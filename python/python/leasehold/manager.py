@@ -215,7 +215,7 @@ class Manager(_ClientBase):
         return await call_async(self._handle, _protocol.revoke(request=spec), spec["name"])
 
     def health(self) -> builtins.list[StoreHealth]:
-        """Checks all stores concurrently, within 5 s. Failures are returned instead of raised.
+        """Checks all stores concurrently. A silent one fails after 5 s. Failures are not raised.
 
         Returns:
             One result per store, which is true if the store responded.

@@ -23,6 +23,7 @@ pub(crate) enum Fault {
     ServerCrashWithDataLoss,
     Rollback,
     ServerPause,
+    SlowServer,
     Drift,
     ClockStepForward,
     ClockStepBack,
@@ -39,7 +40,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 27] = [
+    pub(crate) const ALL: [Self; 28] = [
         Self::Delay,
         Self::StallToServer,
         Self::StallToClient,
@@ -54,6 +55,7 @@ impl Fault {
         Self::ServerCrashWithDataLoss,
         Self::Rollback,
         Self::ServerPause,
+        Self::SlowServer,
         Self::Drift,
         Self::ClockStepForward,
         Self::ClockStepBack,
@@ -79,13 +81,14 @@ impl Fault {
         Self::ScriptFlush,
     ];
     /// The faults that affect a whole node or the server, at any time.
-    pub(crate) const PER_NODE: [Self; 14] = [
+    pub(crate) const PER_NODE: [Self; 15] = [
         Self::ConnectionRefused,
         Self::Partition,
         Self::ServerCrash,
         Self::ServerCrashWithDataLoss,
         Self::Rollback,
         Self::ServerPause,
+        Self::SlowServer,
         Self::ClockStepForward,
         Self::ClockStepBack,
         Self::ReadOnly,
@@ -112,6 +115,7 @@ impl Fault {
             Self::ServerCrashWithDataLoss => "server crash, data lost",
             Self::Rollback => "server rolls back",
             Self::ServerPause => "server pause",
+            Self::SlowServer => "slow server",
             Self::Drift => "clock drift",
             Self::ClockStepForward => "server clock ahead",
             Self::ClockStepBack => "server clock back",

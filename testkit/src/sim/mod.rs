@@ -16,6 +16,8 @@ pub mod records;
 pub mod redis;
 mod schedule;
 mod scheduler;
+#[cfg(test)]
+mod slow;
 mod sweep;
 mod workload;
 

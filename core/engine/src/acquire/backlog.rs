@@ -65,6 +65,8 @@ struct Callers {
     reporter: Option<Position>,
     /// The shared grants since a caller last had to wait.
     extra_room: usize,
+    /// Whether a caller has had to wait since the last such grant.
+    was_busy: bool,
 }
 
 struct Caller {
@@ -215,6 +217,13 @@ impl Place<'_> {
         true
     }
 
+    /// Returns whether the store has made one of this client's callers of the lock wait.
+    pub(super) fn has_queued_peer(&self) -> bool {
+        let state = lock(&self.backlogs.0);
+        let Some(callers) = state.locks.get(self.name) else { return false };
+        callers.was_busy || callers.admitted.values().any(|it| it.wait.queued.initialized())
+    }
+
     pub(super) fn mark_granted(&self, mode: LockMode) {
         self.is_shared_grant.store(mode != LockMode::Exclusive, Ordering::Relaxed);
     }
@@ -240,8 +249,10 @@ impl Drop for Place<'_> {
         callers.backlog.remove(&self.position);
         if self.caller.wait.queued.initialized() {
             callers.extra_room = 0;
+            callers.was_busy = true;
         } else if *self.is_shared_grant.get_mut() {
             callers.extra_room = MAX_EXTRA_ROOM.min(callers.extra_room + 1);
+            callers.was_busy = false;
         }
         callers.advance();
         if callers.admitted.is_empty() {

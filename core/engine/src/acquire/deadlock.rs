@@ -95,7 +95,9 @@ pub(super) async fn detect(acquirer: &Acquirer, owner: Owner, attempt: AttemptId
         env.sleep_until(env.now() + delay).await;
         delay = env.jitter(HEARTBEAT_INTERVAL);
         let check = check(graph, owner, attempt, acquirer);
-        match timeout_at(env, env.now() + REQUEST_TIMEOUT, check).await {
+        match timeout_at(env, env.now() + acquirer.context.store.time_limit(REQUEST_TIMEOUT), check)
+            .await
+        {
             Some(Ok(Some(cycle))) => {
                 record_deadlock(acquirer, &cycle).await;
                 let now = env.timestamp().wall_us;

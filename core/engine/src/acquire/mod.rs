@@ -19,6 +19,7 @@ mod deadlock;
 mod multi;
 mod observed;
 mod outage;
+mod overtime;
 mod precondition;
 mod request;
 mod resume;

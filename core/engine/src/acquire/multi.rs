@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 
 use super::attempt::{Attempt, LockSpec};
 use super::cohort::unsupported;
+use super::overtime::Overtime;
 use super::request::expired_grant_error;
 use crate::lease::release_together;
 use crate::options::{REQUEST_TIMEOUT, WaitTimeout};
@@ -98,8 +99,10 @@ impl Attempt {
     pub(crate) async fn try_each(&self, specs: &[LockSpec]) -> Result<Vec<Result<Option<Lease>>>> {
         reject_cohorts(specs)?;
         let env = &self.runtime.env;
-        let mut budget =
-            Budget { wait: WaitTimeout::NoWait, deadline: env.now() + REQUEST_TIMEOUT };
+        let mut budget = Budget {
+            wait: WaitTimeout::NoWait,
+            deadline: env.now() + self.store.time_limit(REQUEST_TIMEOUT),
+        };
         // Locks with an owner may be reentrant, which only the single-lock path handles.
         let unowned: Vec<_> =
             specs.iter().filter(|it| it.options.owner.is_none()).cloned().collect();
@@ -114,7 +117,7 @@ impl Attempt {
             let result = timeout_at(env, budget.deadline, self.acquire(&spec)).await;
             if let Some(Ok(_)) = result {
                 // The timeout applies to a silent store, not to a long list.
-                budget.deadline = env.now() + REQUEST_TIMEOUT;
+                budget.deadline = env.now() + self.store.time_limit(REQUEST_TIMEOUT);
             }
             results.push(result.unwrap_or_else(|| Err(Error::no_response())));
         }
@@ -185,7 +188,8 @@ impl Attempt {
                 break;
             };
             let wait = match budget.wait {
-                WaitTimeout::After(_) if self.is_past(budget) => {
+                // Only a batch has shown that the next lock is busy.
+                WaitTimeout::After(_) if atomic && self.is_past(budget) => {
                     return Err(self.wait_expired(&next.name));
                 }
                 WaitTimeout::After(_) => WaitTimeout::After(budget.deadline.since(env.now())),
@@ -215,6 +219,9 @@ impl Attempt {
                     break;
                 }
                 BatchOutcome::Busy(_) if !budget.waits() => return Ok(false),
+                BatchOutcome::Busy(index) if self.is_past(budget) => {
+                    return Err(self.wait_expired(&specs[index].name));
+                }
                 BatchOutcome::Busy(index) => specs = &specs[..index],
                 BatchOutcome::Expired if self.is_past(budget) => {
                     return Err(self.wait_expired(&first.name));
@@ -243,8 +250,8 @@ impl Attempt {
         let old: Vec<_> =
             lost.iter().map(|index| held[*index].state().lease_ref().clone()).collect();
         let in_doubt = lost.iter().any(|index| held[*index].state().is_in_doubt());
-        let limit = budget.deadline.min(env.now() + REQUEST_TIMEOUT);
-        timeout_at(env, limit, self.store.release(&old, in_doubt)).await;
+        let release = self.store.unless_stalled(self.store.release(&old, in_doubt));
+        timeout_at(env, budget.deadline, release).await;
 
         let specs: Vec<_> =
             lost.iter().map(|i| with_wait(&specs[*i], WaitTimeout::NoWait)).collect();
@@ -365,27 +372,27 @@ impl Attempt {
         let name = &specs[0].name;
         let retry_until = budget.waits().then_some(budget.deadline);
         let mut retry = self.retry(retry_until).subject_to(policy);
+        let mut overtime = Overtime::new(&*self.store);
         let mut in_doubt = false;
         loop {
             let timeout =
                 retry_until.map_or(REQUEST_TIMEOUT, |it| availability.response_timeout(it));
-            let send = availability.observe(self.store.try_acquire(&requests, mode));
-            let error = match timeout_at(env, budget.deadline.min(env.now() + timeout), send).await
-            {
+            let send =
+                Box::pin(self.store.request(timeout, self.store.try_acquire(&requests, mode)));
+            let response = overtime.timeout_at(retry_until.unwrap_or(BootTime::NEVER), send).await;
+            let error = match response {
                 Some(Ok(results)) => {
                     return Ok(BatchResponse { requests, results, guard, in_doubt });
                 }
                 Some(Err(error)) => error,
-                None if budget.waits() && self.is_past(budget) => {
-                    return Err(self.wait_expired(name));
-                }
-                None => Error::no_response(),
+                None => return Err(availability.wait_unanswered(name)),
             };
             // A Redis script that fails halfway does not undo its earlier grants.
             if !in_doubt && error.kind().is_rejection() && error.kind() != ErrorKind::StoreFailed {
                 guard.disarm();
             }
             in_doubt = true;
+            overtime.on_failure(&error);
             retry.backoff(availability, name, error).await?;
         }
     }

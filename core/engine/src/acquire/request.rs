@@ -1,16 +1,21 @@
 //! Obtains a lease from the store. If the future is dropped at any point, whatever it obtained is released.
 
+use std::future::pending;
 use std::slice::from_ref;
 use std::sync::Arc;
 
 use super::backlog::Place;
+use super::overtime::Overtime;
 use super::{Attempt, LockSpec, deadlock};
 use crate::observability::Call;
 use crate::options::{
-    HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, WAITER_TTL, WaitTimeout, lock_delay,
+    HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, REQUEST_TIMEOUT, WAITER_TTL, WaitTimeout,
+    lock_delay,
 };
 use crate::runtime::{run_unless, timeout_at};
-use crate::store::{AcquireRequest, BatchMode, Grant, LeaseRef, QueueOptions, Retry, TryAcquire};
+use crate::store::{
+    AcquireRequest, BatchMode, Grant, LeaseRef, LockMode, QueueOptions, TryAcquire,
+};
 use crate::sys::BootTime;
 use crate::watchdog::{AttemptGuard, LeaseState};
 use crate::{ClientInfo, Error, ErrorKind, LostReason, Name, Result};
@@ -24,19 +29,20 @@ impl Attempt {
         token_count: u32,
     ) -> Result<Option<Arc<LeaseState>>> {
         let env = &self.runtime.env;
+        let mut overtime = Overtime::new(&*self.store);
         // An attempt id never holds a second lease. If its lease ends before the caller gets it, the
         // call starts over with a new id, at the end of the queue.
         loop {
             let request = self.new_request(spec, token_count);
             // A custom store may rely on the capabilities that it has declared.
             self.store.capabilities().ensure_supported(from_ref(&request))?;
-            let place = self.take_place(spec, deadline).await?;
+            let place = self.take_place(spec, deadline, &overtime).await?;
             let guard = self.track(from_ref(&request))?;
             place.as_ref().inspect(|place| guard.set_wait(place.wait()));
-            let retry = self.retry(request.wait.map(|_| deadline));
-            let retry = retry.subject_to(spec.options.on_unavailable);
-            let sent = self.send_with_retry(&request, spec, deadline, retry, &guard, place);
-            let mut grant = match sent.await {
+            let sent = self.send_with_retry(&request, spec, deadline, &mut overtime, &guard, place);
+            let result = sent.await;
+            overtime.end();
+            let mut grant = match result {
                 Ok(Some(grant)) => grant,
                 Ok(None) => return Ok(None),
                 Err(error) if error.kind() == ErrorKind::Cancelled => continue,
@@ -59,11 +65,8 @@ impl Attempt {
                 // The store still lists the expired lease, which must not look like a deadlock.
                 self.reentrancy.record_expired(&spec.name, owner, token);
             }
-            if request.wait.is_none() {
+            if request.wait.is_none() || deadline <= env.now() {
                 return Err(expired_grant_error(&spec.name));
-            }
-            if deadline <= env.now() {
-                return Err(self.wait_expired(&spec.name));
             }
         }
     }
@@ -73,6 +76,7 @@ impl Attempt {
         &'a self,
         spec: &'a LockSpec,
         deadline: BootTime,
+        overtime: &Overtime<'_>,
     ) -> Result<Option<Place<'a>>> {
         if spec.options.wait == WaitTimeout::NoWait {
             return Ok(None);
@@ -83,10 +87,13 @@ impl Attempt {
             call.set_queued();
         }
         if place.admitted(&self.runtime.env).await {
-            Ok(Some(place))
-        } else {
-            Err(self.wait_expired(&spec.name))
+            return Ok(Some(place));
         }
+        // Earlier callers that may share the lock do not show that it is busy.
+        if spec.mode != LockMode::Exclusive && overtime.is_allowed() && !place.has_queued_peer() {
+            return Ok(Some(place));
+        }
+        Err(self.wait_expired(&spec.name))
     }
 
     /// Sends `request` until it is granted or rejected, retrying outages with the same attempt id.
@@ -96,18 +103,21 @@ impl Attempt {
         request: &AcquireRequest,
         spec: &LockSpec,
         deadline: BootTime,
-        mut retry: Retry,
+        overtime: &mut Overtime<'_>,
         guard: &AttemptGuard,
         place: Option<Place<'_>>,
     ) -> Result<Option<Grant>> {
+        let retry = self.retry(request.wait.map(|_| deadline));
+        let mut retry = retry.subject_to(spec.options.on_unavailable);
         let mut in_doubt = false;
         loop {
-            let checked = self.check_precondition(spec, deadline).await;
+            let checked = self.check_precondition(spec, deadline, overtime).await;
             let result = match checked.map(|()| &place) {
-                Ok(Some(place)) => {
-                    self.wait_for_grant(request, spec.call.as_deref(), place).await.map(Some)
-                }
-                Ok(None) => self.try_once(request, deadline).await,
+                Ok(Some(place)) => self
+                    .wait_for_grant(request, spec.call.as_deref(), place, overtime)
+                    .await
+                    .map(Some),
+                Ok(None) => self.try_once(request).await,
                 Err(error) => Err(error),
             };
             let left_nothing = match result {
@@ -116,6 +126,7 @@ impl Attempt {
                 }
                 Err(error) if error.kind() == ErrorKind::StoreUnavailable => {
                     in_doubt = true;
+                    overtime.on_failure(&error);
                     retry.backoff(self.store.availability(), &request.name, error).await?;
                     continue;
                 }
@@ -132,21 +143,22 @@ impl Attempt {
         }
     }
 
-    async fn check_precondition(&self, spec: &LockSpec, deadline: BootTime) -> Result<()> {
+    async fn check_precondition(
+        &self,
+        spec: &LockSpec,
+        deadline: BootTime,
+        overtime: &Overtime<'_>,
+    ) -> Result<()> {
         let Some(precondition) = &spec.precondition else { return Ok(()) };
-        let checked = timeout_at(&self.runtime.env, deadline, precondition.check()).await;
+        let checked = overtime.timeout_at(deadline, precondition.check()).await;
         // The lock has not been asked for, so it must not be reported as busy. The store that is
         // slow may be another shard.
         checked.unwrap_or_else(|| Err(Error::no_response()))
     }
 
-    async fn try_once(
-        &self,
-        request: &AcquireRequest,
-        deadline: BootTime,
-    ) -> Result<Option<Grant>> {
+    async fn try_once(&self, request: &AcquireRequest) -> Result<Option<Grant>> {
         let send = self.store.try_acquire(from_ref(request), BatchMode::Independent);
-        match self.request(deadline, send).await?.pop() {
+        match self.store.request(REQUEST_TIMEOUT, send).await?.pop() {
             Some(TryAcquire::Granted(grant)) => Ok(Some(grant)),
             Some(TryAcquire::Rejected(error)) => Err(error),
             Some(TryAcquire::Busy(_)) | None => Ok(None),
@@ -158,6 +170,7 @@ impl Attempt {
         request: &AcquireRequest,
         call: Option<&Call>,
         place: &Place<'_>,
+        overtime: &Overtime<'_>,
     ) -> Result<Grant> {
         let wait = place.wait();
         let detect_deadlock = async {
@@ -168,12 +181,16 @@ impl Attempt {
             if let Some(call) = call {
                 Box::pin(self.observe_wait(call, &request.name)).await;
             }
-            let Some(owner) = request.owner else { return std::future::pending().await };
+            let Some(owner) = request.owner else { return pending().await };
             Box::pin(deadlock::detect(&self.acquirer, owner, request.attempt_id)).await
         };
         // The grant wins if both are ready: a wait that was granted is not part of a deadlock.
         let race = run_unless(self.store.acquire(request, wait), detect_deadlock);
-        let outcome = timeout_at(&self.runtime.env, wait.deadline, race).await;
+        let expired = async {
+            timeout_at(&self.runtime.env, wait.deadline, pending::<()>()).await;
+            let _ = Box::pin(run_unless(wait.queued.wait(), overtime.elapsed())).await;
+        };
+        let outcome = run_unless(race, expired).await.err();
         if let (Some(owner), Some(graph)) = (request.owner, self.store.wait_graph())
             && wait.queued.initialized()
         {
@@ -182,7 +199,8 @@ impl Attempt {
         match outcome {
             Some(Err(result)) => result.inspect(|_| place.mark_granted(request.mode)),
             Some(Ok(cycle)) => Err(Error::deadlock(&request.name, cycle)),
-            None => Err(self.wait_expired(&request.name)),
+            None if wait.queued.initialized() => Err(self.wait_expired(&request.name)),
+            None => Err(self.store.availability().wait_unanswered(&request.name)),
         }
     }
 

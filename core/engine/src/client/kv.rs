@@ -37,6 +37,8 @@ pub(crate) struct KvClient {
     context: Arc<ClientContext>,
     /// When the caller's wait expires, if it has one.
     until: Option<BootTime>,
+    /// When that wait began. Its first requests may outlast it.
+    started: BootTime,
 }
 
 /// Retry state of one key-value operation.
@@ -62,12 +64,13 @@ impl Deref for KvClient {
 
 impl KvClient {
     pub(crate) fn new(context: Arc<ClientContext>) -> Self {
-        Self { context, until: None }
+        Self { context, until: None, started: BootTime::default() }
     }
 
     /// Returns a copy that retries during an outage until `until`, instead of for 15 s.
     pub(crate) fn until(&self, until: BootTime) -> Self {
-        Self { until: Some(until.max(self.runtime.env.now() + MIN_TIMEOUT)), ..self.clone() }
+        let started = self.runtime.env.now();
+        Self { until: Some(until.max(started + MIN_TIMEOUT)), started, ..self.clone() }
     }
 
     /// Returns fresh retry state for one operation.
@@ -86,11 +89,20 @@ impl KvClient {
         self.until.unwrap_or(BootTime::NEVER)
     }
 
+    /// Returns when to give up a request that is sent now, even if the store makes progress.
+    fn request_deadline(&self) -> BootTime {
+        let is_early = self.runtime.env.now() < self.started + self.store.time_limit(MIN_TIMEOUT);
+        if is_early && !self.store.availability().is_in_outage() {
+            return BootTime::NEVER;
+        }
+        self.deadline()
+    }
+
     /// Returns the entry, if it exists.
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<KvEntry>> {
         let kv = self.kv()?;
         let entry = self.extension::<SharedEntries>().enter(name);
-        let env = &self.runtime.env;
+        let env = self.store.availability().env();
         let reads = &entry.reads;
         let read = || async move {
             reads.share(env, reads.now(), |_| true, async { kv.get(name).await }).await.1
@@ -128,8 +140,8 @@ impl KvClient {
         loop {
             // This does not update availability, because a store may respond without a round trip.
             let env = &self.runtime.env;
-            let request = kv.time(name);
-            let limit = self.deadline().min(env.now() + REQUEST_TIMEOUT);
+            let request = self.store.unless_stalled(kv.time(name));
+            let limit = self.request_deadline();
             match timeout_at(env, limit, request).await.unwrap_or_else(|| Err(Error::no_response()))
             {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
@@ -146,7 +158,7 @@ impl KvClient {
     ) -> Result<T> {
         let mut retry = self.retry();
         loop {
-            match self.response(self.deadline(), request()).await {
+            match self.response(self.request_deadline(), request()).await {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(found) => return Ok(found),
             }
@@ -170,7 +182,7 @@ impl KvClient {
     /// Returns a snapshot of lock `name`.
     pub(crate) async fn inspect(&self, name: &Name) -> Result<LockInfo> {
         let entry = self.extension::<SharedEntries>().enter(name);
-        let env = &self.runtime.env;
+        let env = self.store.availability().env();
         let snapshots = &entry.snapshots;
         let query = &InspectQuery::Name(name.clone());
         let read = || async move {
@@ -195,7 +207,7 @@ impl KvClient {
         loop {
             let change = ResizeRequest { from, to, version };
             let request = self.store.resize(name, &change);
-            match self.response(self.deadline(), request).await {
+            match self.response(self.request_deadline(), request).await {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(ResizeResponse::Changed { version }) => return Ok(version),
                 Ok(ResizeResponse::Unchanged { current, version: last }) => {
@@ -240,8 +252,9 @@ impl KvClient {
             let turn = match &mut own_turn {
                 Some(turn) => turn,
                 None => {
-                    let turn = own_turn
-                        .insert(entry.writes.take(&self.runtime.env, self.deadline()).await);
+                    let turn = own_turn.insert(
+                        entry.writes.take(self.store.availability().env(), self.deadline()).await,
+                    );
                     if let Some((_, newer)) = turn.response_after(read) {
                         found.clone_from(newer);
                         continue;
@@ -253,7 +266,7 @@ impl KvClient {
             let number = turn.begin();
             let sent = self.runtime.env.now();
             let write = self.kv()?.compare_and_set(name, version, &value, ttl);
-            let response = self.response(self.deadline(), write).await;
+            let response = self.response(self.request_deadline(), write).await;
             if let Ok((_, current)) = &response {
                 turn.finish(number, current.clone());
             }
@@ -297,7 +310,7 @@ impl KvClient {
         ttl: Duration,
     ) -> Result<bool> {
         let entry = self.extension::<SharedEntries>().enter(name);
-        let mut turn = entry.writes.take(&self.runtime.env, self.deadline()).await;
+        let mut turn = entry.writes.take(self.store.availability().env(), self.deadline()).await;
         if turn
             .missed_response()
             .is_some_and(|it| it.as_ref().map_or(0, |it| it.version) != version)
@@ -306,7 +319,7 @@ impl KvClient {
         }
         let number = turn.begin();
         let write = self.kv()?.compare_and_set(name, version, value, Some(ttl));
-        match self.response(self.deadline(), write).await {
+        match self.response(self.request_deadline(), write).await {
             Ok((written, current)) => {
                 turn.finish(number, current);
                 *retry = self.retry();
@@ -347,7 +360,7 @@ impl KvClient {
         until: BootTime,
         interval: Duration,
     ) -> Result<Option<Option<KvEntry>>> {
-        let env = &self.runtime.env;
+        let env = self.store.availability().env();
         let kv = self.kv()?;
         let duration = WAITER_TTL.max(interval * 5 / 4);
         let watcher = self.kv_watchers.register(name);
@@ -412,11 +425,8 @@ impl KvClient {
         until: BootTime,
         request: BoxFuture<'_, Result<T>>,
     ) -> Result<T> {
-        let env = &self.runtime.env;
-        let limit = until.min(env.now() + timeout);
-        timeout_at(env, limit, self.store.availability().observe(request)).await.unwrap_or_else(
-            || Err(Error::new(ErrorKind::StoreUnavailable, "the store did not respond in time")),
-        )
+        let response = timeout_at(&self.runtime.env, until, self.store.request(timeout, request));
+        response.await.unwrap_or_else(|| Err(Error::no_response()))
     }
 
     /// Sleeps until the request may be repeated, or returns the error that ends the operation.

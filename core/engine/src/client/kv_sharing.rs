@@ -121,7 +121,9 @@ impl<T: Clone> Turns<T> {
         let mut next = pin!(self.last.lock());
         while last.is_none() && env.now() < deadline {
             let before = self.responses.load(Ordering::SeqCst);
-            last = timeout_at(env, deadline.min(env.now() + MAX_STALL), next.as_mut()).await;
+            last =
+                timeout_at(env, deadline.min(env.now() + env.time_limit(MAX_STALL)), next.as_mut())
+                    .await;
             if before == self.responses.load(Ordering::SeqCst) {
                 break;
             }

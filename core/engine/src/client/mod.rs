@@ -227,7 +227,7 @@ impl Client {
     /// Fails if the client is closed, or if the store cannot be opened or does not respond.
     pub async fn ping(&self) -> Result<()> {
         let context = self.context()?;
-        context.request(BootTime::NEVER, context.store.ping()).await
+        context.request(context.store.ping()).await
     }
 
     /// Checks the store for settings that break locks, and returns the findings, most severe first.
@@ -318,8 +318,7 @@ impl Client {
         let audit = self.audit(target)?;
         audit.begin()?;
         let context = self.context()?;
-        let result =
-            context.request(BootTime::NEVER, context.store.force_release(&name, options)).await;
+        let result = context.request(context.store.force_release(&name, options)).await;
         if let Ok(ForceReleaseResult::Released { fencing_token, .. }) = &result {
             tracing::info!(%name, fencing_token, reason = options.reason, "lease force-released");
             context.monitor.force_released(&name, *fencing_token, &options.reason);
@@ -394,12 +393,12 @@ impl Client {
     /// Awaits a request to the [store](Self::store), within the request timeout and without retries.
     #[doc(hidden)]
     pub async fn request<T>(&self, request: BoxFuture<'_, Result<T>>) -> Result<T> {
-        self.context()?.request(BootTime::NEVER, request).await
+        self.context()?.request(request).await
     }
 
     async fn query(&self, query: &InspectQuery) -> Result<Vec<LockInfo>> {
         let context = self.context()?;
-        context.request(BootTime::NEVER, context.store.inspect(query)).await
+        context.request(context.store.inspect(query)).await
     }
 
     fn context(&self) -> Result<Arc<ClientContext>> {

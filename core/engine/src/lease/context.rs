@@ -12,6 +12,7 @@ use super::reentrancy::ReentrancyTable;
 use crate::observability::Monitor;
 use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
+use crate::runtime::timeout_at;
 use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
 use crate::sys::{AttemptId, BootTime, lock};
 use crate::watchdog::{AttemptTracker, CircuitBreaker, Runtime, Verifier};
@@ -87,15 +88,10 @@ impl ClientContext {
         Retry::new(&self.runtime.env, &self.retry_policy, deadline)
     }
 
-    /// Awaits a store request, at most until `deadline` or until the store has been silent for
-    /// [`REQUEST_TIMEOUT`].
-    pub(crate) async fn request<T>(
-        &self,
-        deadline: BootTime,
-        request: impl Future<Output = Result<T>>,
-    ) -> Result<T> {
-        let progress = || self.store.last_response_at();
-        self.store.availability().request(deadline, REQUEST_TIMEOUT, progress, request).await
+    /// Awaits the request of a call that has no limit of its own.
+    pub(crate) async fn request<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        let floor = REQUEST_TIMEOUT + self.store.availability().time_to_wake();
+        self.store.request(floor, request).await
     }
 
     /// Moves a lease to another attempt, and retries outages until `deadline`.
@@ -106,7 +102,9 @@ impl ClientContext {
     ) -> Result<Option<Grant>> {
         let mut retry = self.retry(Some(deadline));
         loop {
-            match self.request(deadline, self.store.transfer(request)).await {
+            let response = self.store.request(REQUEST_TIMEOUT, self.store.transfer(request));
+            let response = timeout_at(&self.runtime.env, deadline, response).await;
+            match response.unwrap_or_else(|| Err(Error::no_response())) {
                 Err(error) => {
                     retry.backoff(self.store.availability(), &request.to.name, error).await?
                 }

@@ -19,7 +19,7 @@ use crate::sys::{BootTime, Env};
 use crate::watchdog::{InFlightGuard, LeaseState, Runtime, release_or_keep};
 use crate::{ErrorKind, LostReason, Result};
 
-/// How long a caller waits for a release before it continues in the background.
+/// How long a caller waits for a release on a fast store, before it continues in the background.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(20);
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -64,8 +64,8 @@ impl Lease {
     /// It is idempotent and never affects another holder's lease. A reentrant lock stays held until
     /// its owner's last lease is released.
     ///
-    /// It waits and retries for at most one second, and not past the lease's deadline. After
-    /// that, or if the future is dropped, the release continues in the background.
+    /// It waits and retries for one second, or for four response times of a slow store, and not past the
+    /// lease's deadline. After that, or if the future is dropped, the release continues in the background.
     pub async fn release(&self) -> ReleaseStatus {
         match self.begin_release() {
             Ok(guard) => self.finish_release(release_batch(smallvec![guard]).await[0]),
@@ -244,7 +244,7 @@ async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<Relea
     let leases: PerLease<LeaseRef> =
         guards.iter().map(|guard| guard.state.lease_ref().clone()).collect();
     let last = guards.iter().map(|guard| guard.state.deadline()).max().unwrap_or_default();
-    let deadline = last.min(env.now() + RELEASE_TIMEOUT);
+    let deadline = last.min(env.now() + store.time_limit(RELEASE_TIMEOUT));
     let keep_until: PerLease<_> = guards.iter().map(|guard| guard.state.keep_until()).collect();
     let release = release_with_retries(&**store, env, &leases, &keep_until, in_doubt);
     let mut release = pin!(timeout_at(env, deadline, release));

@@ -52,7 +52,7 @@ impl Lease {
             _ => Error::new(ErrorKind::Lost, format!("lock {} was released", self.name())),
         })?;
         let request = TransferRequest { from: state.lease_ref().attempt_id, to, resumer: None };
-        let deadline = context.runtime.env.now() + REQUEST_TIMEOUT;
+        let deadline = context.runtime.env.now() + context.store.time_limit(REQUEST_TIMEOUT);
         if context.transfer(&request, deadline).await?.is_none() {
             self.record_loss(ReleaseStatus::Lost(LostReason::Revoked));
             return Err(Error::lost(self.name(), LostReason::Revoked));

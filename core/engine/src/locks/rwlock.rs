@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::options::{REQUEST_TIMEOUT, lock_delay};
+use crate::options::lock_delay;
 use crate::runtime::timeout_at;
 use crate::store::{AcquireRequest, BatchMode, LockMode, TryAcquire};
 use crate::watchdog::LeaseState;
@@ -151,7 +151,6 @@ impl Lease {
     async fn convert(&self, guard: &mut ConversionGuard<'_>) -> Result<u64> {
         let state = self.state();
         let runtime = self.runtime();
-        let sent = runtime.env.now();
         let ttl = state.ttl();
         let lease_ref = state.lease_ref();
         let request = AcquireRequest {
@@ -166,11 +165,12 @@ impl Lease {
             // The store keeps the information from the original grant.
             client_info: Arc::default(),
         };
-        let deadline = state.deadline().min(sent + REQUEST_TIMEOUT);
         guard.in_flight = true;
         let send = state.store().try_acquire(std::slice::from_ref(&request), BatchMode::Convert);
-        let mut results =
-            timeout_at(&runtime.env, deadline, send).await.ok_or_else(Error::no_response)??;
+        let send = state.store().unless_stalled(send);
+        let mut results = timeout_at(&runtime.env, state.deadline(), send)
+            .await
+            .ok_or_else(Error::no_response)??;
         guard.in_flight = false;
         match results.pop() {
             Some(TryAcquire::Granted(grant)) => {

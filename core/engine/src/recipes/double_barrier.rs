@@ -216,8 +216,11 @@ impl BarrierGuard {
         let env = &self.kv_client.runtime.env;
         let deadline = deadline_after(env, limit)?;
         let name = self.lease.name();
-        if let ReleaseStatus::Lost(reason) =
-            self.leave_and_release(deadline.max(env.now() + LEAVE_TIMEOUT)).await
+        if let ReleaseStatus::Lost(reason) = self
+            .leave_and_release(
+                deadline.max(env.now() + self.kv_client.store.time_limit(LEAVE_TIMEOUT)),
+            )
+            .await
         {
             return Err(Error::lost(name, reason));
         }
@@ -268,7 +271,7 @@ impl BarrierGuard {
     /// does. If the update fails, the other members notice when the permit would have expired.
     pub async fn release(&self) -> ReleaseStatus {
         let env = &self.kv_client.runtime.env;
-        self.leave_and_release(env.now() + LEAVE_TIMEOUT).await
+        self.leave_and_release(env.now() + self.kv_client.store.time_limit(LEAVE_TIMEOUT)).await
     }
 
     async fn leave_and_release(&self, limit: BootTime) -> ReleaseStatus {

@@ -1,4 +1,4 @@
-//! Lets jobs, campaigns and registrations outlive a store that refuses their requests for a while.
+//! Lets jobs, campaigns, registrations and observers outlive a store that refuses their requests for a while.
 //!
 //! A store does not say whether a denial is a wrong configuration, or a policy that is being replaced. It is
 //! taken for the latter once the client has worked.
@@ -18,6 +18,8 @@ pub(super) struct RefusalRetry<'a> {
     client: &'a ClientContext,
     name: &'a Name,
     until: BootTime,
+    /// Whether the caller only reads, and has done so before.
+    has_read: bool,
     backoff: Backoff,
 }
 
@@ -28,13 +30,26 @@ impl<'a> RefusalRetry<'a> {
         let waits =
             options.wait != WaitTimeout::NoWait && options.on_unavailable == OnUnavailable::Wait;
         let until = if waits { options.wait.until(env) } else { env.now() };
-        Self { client, name, until, backoff: Backoff::new(INITIAL_DELAY, MAX_DELAY) }
+        Self {
+            client,
+            name,
+            until,
+            has_read: false,
+            backoff: Backoff::new(INITIAL_DELAY, MAX_DELAY),
+        }
+    }
+
+    /// Retries without a limit if the observer `has_read` its record before, and otherwise not at all.
+    pub(super) fn for_observer(client: &'a ClientContext, name: &'a Name, has_read: bool) -> Self {
+        let until = if has_read { BootTime::NEVER } else { BootTime::default() };
+        Self { client, name, until, has_read, backoff: Backoff::new(INITIAL_DELAY, MAX_DELAY) }
     }
 
     /// Warns and sleeps until the call may be repeated, or returns the error that ends it.
     pub(super) async fn backoff(&mut self, error: Error) -> Result<()> {
         let env = &self.client.runtime.env;
-        let may_pass = error.kind() == ErrorKind::StoreFailed && self.client.has_worked();
+        let has_worked = self.has_read || self.client.has_worked();
+        let may_pass = error.kind() == ErrorKind::StoreFailed && has_worked;
         if !may_pass || env.now() >= self.until {
             return Err(error);
         }

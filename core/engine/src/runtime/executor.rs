@@ -143,7 +143,7 @@ fn shared() -> Result<Arc<(Env, Arc<Threads>)>> {
 /// # Errors
 /// [`Internal`](ErrorKind::Internal) if the threads cannot be started.
 pub fn default_env() -> Result<Env> {
-    Ok(shared()?.0.clone())
+    Ok(shared()?.0.for_store())
 }
 
 /// Runs `task` on the shared pool. It must not block or run user code.

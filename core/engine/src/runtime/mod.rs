@@ -11,6 +11,7 @@ mod lanes;
 mod schedule;
 mod shutdown;
 mod time;
+mod time_limit;
 mod write_batch;
 
 #[cfg(feature = "native")]
@@ -28,4 +29,6 @@ pub use lanes::Lanes;
 pub(crate) use schedule::Schedule;
 pub(crate) use shutdown::ShutdownSignal;
 pub use time::{Backoff, run_unless, timeout_at};
+pub(crate) use time_limit::limit_after;
+pub use time_limit::{connect_within_limit, excused, silence, within_limit};
 pub use write_batch::WriteBatch;

@@ -4,12 +4,11 @@
 //! with backoff until its wait expires. The exception is a client to which no server has ever
 //! replied. Its URL may simply be wrong, so it fails quickly instead of waiting forever.
 
-use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::options::{LONG_WAIT, REQUEST_TIMEOUT};
-use crate::runtime::{Backoff, timeout_at};
+use crate::runtime::{Backoff, run_unless, silence};
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Name, OnUnavailable, Result, RetryPolicy};
 
@@ -104,45 +103,62 @@ impl Availability {
         response
     }
 
-    /// Runs `request` like [`observe`](Self::observe). It fails at `deadline`, or once the store has
-    /// sent no response for `timeout`. `last_response_at` keeps a request alive while the store works
+    /// Runs `request` like [`observe`](Self::observe). It fails once the store has been silent for the
+    /// time limit with this `floor`. `last_response_at` keeps a request alive while the store works
     /// through thousands of earlier ones.
     pub async fn request<T>(
         &self,
-        deadline: BootTime,
-        timeout: Duration,
+        floor: Duration,
         last_response_at: impl Fn() -> BootTime,
         request: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let mut request = pin!(self.observe(request));
-        let mut since = self.env.now();
-        if deadline == BootTime::NEVER && !self.was_reached() {
-            since = since + self.state().connect_timeout;
-        }
-        loop {
-            let limit = deadline.min(since + timeout);
-            if let Some(response) = timeout_at(&self.env, limit, request.as_mut()).await {
-                return response;
-            }
-            if limit == deadline || last_response_at() <= since {
-                if limit < deadline {
-                    self.report(false);
-                }
-                return Err(Error::no_response());
-            }
-            since = last_response_at();
-        }
+        let sent = self.env.now();
+        let silence = silence(&self.env, floor, || sent.max(last_response_at()));
+        let response = run_unless(self.observe(request), silence).await.err();
+        response.unwrap_or_else(|| Err(self.record_silence()))
+    }
+
+    /// Records that a request has exceeded its time limit, and returns its error.
+    pub(crate) fn record_silence(&self) -> Error {
+        let error = Error::no_response();
+        self.record_unanswered(Some(error.to_string()));
+        self.report(false);
+        error
+    }
+
+    /// Returns the store's own environment, which knows its time limits.
+    pub(crate) fn env(&self) -> &Env {
+        &self.env
+    }
+
+    /// Returns how much longer than usual the URL lets the store stay silent, until it is first reached.
+    pub fn time_to_wake(&self) -> Duration {
+        let state = self.state();
+        if state.reached { Duration::ZERO } else { state.connect_timeout }
+    }
+
+    /// Returns the time of the next retry, which is not before the store has asked for it.
+    pub(crate) fn next_retry(&self, backoff: &mut Backoff) -> BootTime {
+        let asked_for = self.env.pace().retry_at;
+        backoff.next(&self.env) + asked_for.since(self.env.now())
+    }
+
+    /// Returns whether a recent request has failed, and none has had a response since.
+    pub(crate) fn is_in_outage(&self) -> bool {
+        let has_failed = |it: &Unanswered| it.last_error.is_some() && it.is_current(self.env.now());
+        self.state().unanswered.as_ref().is_some_and(has_failed)
     }
 
     /// Returns how long the store may stay silent before a request of a wait that ends at `deadline`
     /// is sent again.
     ///
     /// A connection can die without notice. Allowing only half of the remaining wait leaves time for
-    /// a second request on a new connection.
+    /// a second request on a new connection. A shorter wait has time for only one.
     pub fn response_timeout(&self, deadline: BootTime) -> Duration {
         const MIN_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-        if self.was_reached() {
-            (deadline.since(self.env.now()) / 2).clamp(MIN_RESPONSE_TIMEOUT, REQUEST_TIMEOUT)
+        let remaining = deadline.since(self.env.now());
+        if self.was_reached() && remaining > MIN_RESPONSE_TIMEOUT {
+            (remaining / 2).clamp(MIN_RESPONSE_TIMEOUT, REQUEST_TIMEOUT)
         } else {
             REQUEST_TIMEOUT
         }
@@ -183,12 +199,19 @@ impl Availability {
             Some(Unanswered { last_error: Some(cause), .. }) => {
                 expired_in_outage(name).with_source(cause.clone())
             }
-            Some(it) if now.since(it.first_sent) >= UNRESPONSIVE_AFTER => {
+            Some(it) if now.since(it.first_sent) >= self.env.time_limit(UNRESPONSIVE_AFTER) => {
                 self.report(false);
                 expired_in_outage(name).with_source("the store did not respond")
             }
             _ => Error::new(ErrorKind::Timeout, message),
         }
+    }
+
+    /// Returns the error for a wait that has expired before the store has said whether the lock is busy.
+    pub(crate) fn wait_unanswered(&self, name: &Name) -> Error {
+        let cause = self.state().unanswered.as_ref().and_then(|it| it.last_error.clone());
+        expired_in_outage(name)
+            .with_source(cause.unwrap_or_else(|| Error::no_response().to_string()))
     }
 
     /// Warns, once per outage, that a call for `name` waits for the store.
@@ -247,6 +270,11 @@ fn expired_in_outage(name: &Name) -> Error {
     Error::new(ErrorKind::StoreUnavailable, message)
 }
 
+fn expired_in_outage_by(name: &Name, cause: Error) -> Error {
+    let error = expired_in_outage(name);
+    if cause.message() == error.message() { cause } else { error.with_source(cause) }
+}
+
 /// Decides whether and when one call repeats a failed request.
 pub(crate) struct Retry {
     /// When the call's wait expires, or `None` if the call does not wait.
@@ -284,7 +312,9 @@ impl Retry {
     ) -> Result<()> {
         let env = &availability.env;
         let first_sent = self.first_sent.take();
-        let stale = first_sent.is_some_and(|sent| env.now().since(sent) < STALE_CONNECTION_WINDOW);
+        let window = env.time_limit(STALE_CONNECTION_WINDOW).min(REQUEST_TIMEOUT / 2);
+        let is_welcome = env.pace().retry_at <= env.now() + STALE_CONNECTION_WINDOW;
+        let stale = is_welcome && first_sent.is_some_and(|sent| env.now().since(sent) < window);
         let deadline = self.deadline.unwrap_or(BootTime::NEVER);
         let elapsed = env.now().since(self.started);
         let is_patient = deadline != BootTime::NEVER || elapsed < MAX_FIRST_FAILOVER;
@@ -295,7 +325,11 @@ impl Retry {
             && (availability.was_reached()
                 || (availability.has_replied() && is_patient)
                 || may_be_waking);
-        let may_retry = (waits || stale) && env.now() < deadline;
+        // Even the shortest wait gets the retry of a call that does not wait.
+        let may_retry = stale || (waits && env.now() < deadline);
+        if error.kind() == ErrorKind::StoreUnavailable && waits && !may_retry {
+            return Err(expired_in_outage_by(name, error));
+        }
         if error.kind() != ErrorKind::StoreUnavailable || !may_retry {
             return Err(error);
         }
@@ -308,9 +342,9 @@ impl Retry {
         log_retry(env, name.clone(), error.clone());
         let latest =
             if waits { deadline } else { deadline.min(env.now() + STALE_CONNECTION_WINDOW) };
-        env.sleep_until(latest.min(self.backoff.next(env))).await;
-        if env.now() >= deadline {
-            return Err(expired_in_outage(name).with_source(error));
+        env.sleep_until(latest.min(availability.next_retry(&mut self.backoff))).await;
+        if env.now() >= deadline && !stale {
+            return Err(expired_in_outage_by(name, error));
         }
         Ok(())
     }

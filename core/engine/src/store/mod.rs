@@ -30,6 +30,7 @@ pub(crate) mod wait_graph;
 
 use std::fmt;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 pub use availability::Availability;
 pub(crate) use availability::{MAX_OUTAGE, OutageTimer, Retry};
@@ -53,8 +54,10 @@ pub use types::{
 };
 pub use wait_graph::{WaitEdge, WaitForGraph};
 
+use crate::options::REQUEST_TIMEOUT;
+use crate::runtime::{run_unless, silence};
 use crate::sys::{AttemptId, BootTime, BoxFuture};
-use crate::{LostReason, Name, Result};
+use crate::{Error, LostReason, Name, Result};
 
 /// One client's connection to a backend that holds lock state.
 ///
@@ -185,6 +188,37 @@ pub trait StoreListener: Send + Sync {
 
     /// The store may have lost leases, so they should be checked now.
     fn on_failover(&self) {}
+}
+
+impl dyn Store + '_ {
+    /// Returns this store's [time limit](crate::sys::Env::time_limit) for `floor`.
+    pub(crate) fn time_limit(&self, floor: Duration) -> Duration {
+        self.availability().env().time_limit(floor)
+    }
+
+    /// Completes once this store has made no progress after `since` for the time limit of a request.
+    pub(crate) async fn stalled(&self, since: BootTime) {
+        let progress = || since.max(self.last_response_at());
+        silence(self.availability().env(), REQUEST_TIMEOUT, progress).await;
+    }
+
+    /// Awaits `request` for as long as this store makes progress.
+    pub(crate) async fn unless_stalled<T>(
+        &self,
+        request: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let stalled = self.stalled(self.availability().env().now());
+        run_unless(request, stalled).await.err().unwrap_or_else(|| Err(Error::no_response()))
+    }
+
+    /// Like [`unless_stalled`](Self::unless_stalled) with another `floor`, and records the outcome.
+    pub(crate) fn request<T>(
+        &self,
+        floor: Duration,
+        request: impl Future<Output = Result<T>>,
+    ) -> impl Future<Output = Result<T>> {
+        self.availability().request(floor, || self.last_response_at(), request)
+    }
 }
 
 impl fmt::Debug for dyn Store {

@@ -100,7 +100,7 @@ impl CustomTransport {
 /// # Errors
 /// [`Unsupported`](crate::ErrorKind::Unsupported) if this build lacks the store.
 pub fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
-    url.parsed.open(&OpenContext { env: env.clone(), credentials: None, transport: None })
+    url.parsed.open(&OpenContext { env: env.for_store(), credentials: None, transport: None })
 }
 
 mod sealed {

@@ -2,14 +2,15 @@
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
 
-use super::{AttemptId, BootTime, Clock, Executor, Rng, Timestamp};
+use super::pace::Pace;
+use super::{AttemptId, BootTime, Clock, Executor, MAX_TIME_LIMIT, Rng, Timestamp, lock};
 
 /// A cheaply cloneable handle on a clock, a random number generator and an executor.
 #[derive(Clone)]
@@ -19,7 +20,7 @@ pub struct Env {
     executor: Arc<dyn Executor>,
     jitter: Arc<AtomicU64>,
     /// It is here because the environment is the one object that all connections of a store share.
-    server_replied: Arc<AtomicBool>,
+    pace: Arc<Mutex<Pace>>,
     /// Whether the clock is a test store's, whose jumps stand for time that has passed normally.
     skips_time: bool,
 }
@@ -31,7 +32,7 @@ impl Env {
         let mut seed = [0; 8];
         random.fill(&mut seed);
         let jitter = Arc::new(AtomicU64::new(u64::from_le_bytes(seed)));
-        Self { clock, random, executor, jitter, server_replied: Arc::default(), skips_time: false }
+        Self { clock, random, executor, jitter, pace: Arc::default(), skips_time: false }
     }
 
     #[cfg(all(test, feature = "native"))]
@@ -48,18 +49,44 @@ impl Env {
     }
 
     /// Returns this environment for a new store, none of whose servers has replied yet.
-    pub(crate) fn for_store(&self) -> Self {
-        Self { server_replied: Arc::default(), ..self.clone() }
+    #[must_use]
+    pub fn for_store(&self) -> Self {
+        Self { pace: Arc::default(), ..self.clone() }
     }
 
     /// Records that a server of the store has replied, even if only that it cannot serve requests.
     pub fn record_server_reply(&self) {
-        self.server_replied.store(true, Ordering::Relaxed);
+        self.pace().has_replied = true;
     }
 
     /// Returns whether any server has ever replied to this store.
     pub fn has_server_replied(&self) -> bool {
-        self.server_replied.load(Ordering::Relaxed)
+        self.pace().has_replied
+    }
+
+    /// Records that the store has just responded to a request that was sent at `sent`.
+    pub fn record_response(&self, sent: BootTime) {
+        let now = self.now();
+        self.pace().record(sent, now);
+    }
+
+    /// Returns the time limit of a request that gets `floor` on a fast store. On a slow one, it is four
+    /// recent response times, up to 30 s.
+    #[must_use]
+    pub fn time_limit(&self, floor: Duration) -> Duration {
+        let now = self.now();
+        self.pace().limit(floor, now)
+    }
+
+    /// Records that the store has asked for a pause, of which up to 30 s are kept. Renewals ignore it.
+    pub fn delay_retries(&self, delay: Duration) {
+        let retry_at = self.now() + delay.min(MAX_TIME_LIMIT);
+        let mut pace = self.pace();
+        pace.retry_at = pace.retry_at.max(retry_at);
+    }
+
+    pub(crate) fn pace(&self) -> MutexGuard<'_, Pace> {
+        lock(&self.pace)
     }
 
     /// Returns the boot time.

@@ -13,6 +13,7 @@ pub mod fork;
 #[cfg(feature = "native")]
 mod native;
 mod once;
+mod pace;
 mod traits;
 #[cfg(all(feature = "native", unix))]
 mod unix;
@@ -39,6 +40,7 @@ pub use native::boot_id;
 #[cfg(feature = "native")]
 pub use native::{BootClock, host_name, thread};
 pub use once::ForkSafeOnce;
+pub use pace::MAX_TIME_LIMIT;
 pub use traits::{Clock, Executor, Rng};
 #[cfg(all(feature = "native", unix))]
 pub use unix::*;

@@ -20,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{LeaseState, Runtime};
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::{run_unless, timeout_at};
+use crate::runtime::{limit_after, run_unless, timeout_at};
 use crate::store::Store;
-use crate::sys::{BootTime, BoxFuture, lock};
+use crate::sys::{BoxFuture, lock};
 use crate::{Error, ErrorKind, LostReason, Name, Result, RetryPolicy};
 
 /// How often a pending call checks whether the store still responds.
@@ -176,6 +176,7 @@ async fn probe(breaker: &Weak<CircuitBreaker>, outage: &Outage) {
     let Some((env, store, policy)) = breaker.upgrade().map(parts) else { return };
     let mut probes = FuturesUnordered::new();
     let mut failures = 0_u32;
+    let first_sent = env.now();
     while breaker.strong_count() > 0 {
         let started = env.now();
         let mut error = None;
@@ -201,6 +202,11 @@ async fn probe(breaker: &Weak<CircuitBreaker>, outage: &Outage) {
             continue;
         }
         failures = failures.saturating_add(1);
+        let limit = limit_after(store.availability().env(), Duration::ZERO, first_sent);
+        if error.is_none() && started + policy.probe_interval <= limit {
+            // The store has recently been as slow as this, or its name is being looked up.
+            continue;
+        }
         let error = error.unwrap_or_else(Error::no_response);
         if failures >= policy.breaker_threshold && outage.cause.set(error.clone()).is_ok() {
             env.log(
@@ -211,6 +217,5 @@ async fn probe(breaker: &Weak<CircuitBreaker>, outage: &Outage) {
 }
 
 fn ping(store: &dyn Store) -> BoxFuture<'_, Result<()>> {
-    let progress = || store.last_response_at();
-    Box::pin(store.availability().request(BootTime::NEVER, REQUEST_TIMEOUT, progress, store.ping()))
+    Box::pin(store.request(REQUEST_TIMEOUT + store.availability().time_to_wake(), store.ping()))
 }

@@ -2,6 +2,7 @@
 //! releases that no caller waits for.
 
 mod attempts;
+mod batches;
 mod breaker;
 #[cfg(feature = "native")]
 mod exit;
@@ -19,6 +20,8 @@ mod verify;
 
 pub(crate) use attempts::{AttemptGuard, AttemptTracker};
 pub(crate) use breaker::CircuitBreaker;
+#[cfg(feature = "native")]
+pub use exit::report_unreleased;
 #[cfg(feature = "native")]
 pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]

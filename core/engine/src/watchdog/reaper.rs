@@ -11,10 +11,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 
 use super::{LeaseState, release_or_keep};
-use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Backoff, timeout_at};
 use crate::store::{LeaseRef, ReleaseResponse, Store};
-use crate::sys::{BootTime, Env};
+use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Name};
 
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -70,6 +69,8 @@ struct Shared {
     /// Releases whose first request has not completed yet.
     untried: Mutex<BTreeSet<JobKey>>,
     tried: Notify,
+    /// Releases of granted leases that have not finished yet.
+    unreleased: Mutex<BTreeSet<JobKey>>,
 }
 
 impl Reaper {
@@ -84,6 +85,7 @@ impl Reaper {
             next_job: AtomicU64::new(0),
             untried: Mutex::default(),
             tried: Notify::new(),
+            unreleased: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -103,6 +105,7 @@ impl Reaper {
         let sequence = self.shared.next_job.fetch_add(1, Ordering::AcqRel);
         let key = (address(&job.store), job.lease.name.clone(), sequence);
         self.shared.untried().insert(key.clone());
+        lock(&self.shared.unreleased).extend(job.granted.then(|| key.clone()));
         if let Err(mpsc::error::SendError((key, _))) = self.shared.sender.send((key, job)) {
             self.shared.done(key.0, 1);
             self.shared.mark_tried([key]);
@@ -129,7 +132,7 @@ impl Reaper {
                 notified.await;
             }
         };
-        timeout_at(env, until.min(env.now() + MAX_FLUSH_WAIT), flushed).await;
+        timeout_at(env, until.min(env.now() + store.time_limit(MAX_FLUSH_WAIT)), flushed).await;
     }
 
     /// Makes [`idle`](Self::idle) wait until the guard is dropped, for a release that the caller
@@ -144,6 +147,13 @@ impl Reaper {
     #[cfg(feature = "native")]
     pub(super) fn may_be_busy(&self) -> bool {
         !self.shared.in_flight.try_lock().is_ok_and(|in_flight| in_flight.is_empty())
+    }
+
+    /// Returns the locks whose release the store has not confirmed, each only once. It never blocks.
+    #[cfg(feature = "native")]
+    pub(super) fn take_unreleased(&self) -> Vec<Name> {
+        let Ok(mut unreleased) = self.shared.unreleased.try_lock() else { return Vec::new() };
+        std::mem::take(&mut *unreleased).into_iter().map(|(_, name, _)| name).collect()
     }
 
     /// Waits until no release is in flight for `store`, or for any store. Returns false at `until`.
@@ -232,9 +242,12 @@ async fn run(shared: Arc<Shared>, mut receiver: mpsc::UnboundedReceiver<Job>) {
             let shared = Arc::clone(&shared);
             let env = shared.env.clone();
             env.spawn(Box::pin(async move {
-                let count = group.len();
+                let keys: Vec<_> = group.iter().map(|(key, _)| key.clone()).collect();
                 release_batch(&shared, group).await;
-                shared.done(store, count);
+                for key in &keys {
+                    lock(&shared.unreleased).remove(key);
+                }
+                shared.done(store, keys.len());
             }));
         }
     }
@@ -255,8 +268,7 @@ async fn release_batch(shared: &Shared, jobs: Vec<Job>) {
     let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY);
     let error = loop {
         let release = release_or_keep(&**store, env, &leases, &keep_until, *in_doubt);
-        let response = timeout_at(env, env.now() + REQUEST_TIMEOUT, release).await;
-        let response = response.unwrap_or_else(|| Err(Error::no_response()));
+        let response = store.unless_stalled(release).await;
         if response.is_ok() && !granted {
             // The cancelled attempt may have left its request unanswered, which looks like an outage.
             store.availability().record_response(true);
@@ -279,7 +291,7 @@ async fn release_batch(shared: &Shared, jobs: Vec<Job>) {
             }
             Err(_) => {}
         }
-        env.sleep_until(backoff.next(env)).await;
+        env.sleep_until(store.availability().next_retry(&mut backoff)).await;
     };
     let leases = leases.len();
     env.log(move || tracing::warn!(%error, leases, "release failed; the leases will expire"));

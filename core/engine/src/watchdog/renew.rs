@@ -9,17 +9,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use futures_util::future::join_all;
+use tokio::sync::{Notify, SemaphorePermit};
 
 use super::LeaseState;
+use super::batches::{Leases, RenewalQueues, batches};
 use super::reaper::Reaper;
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::{Schedule, timeout_at};
-use crate::store::{Grant, LeaseRef, LockMode, RenewResponse, Store, lease_deadline};
-use crate::sys::{BootTime, Env, lock};
+use crate::runtime::{Schedule, timeout_at, within_limit};
+use crate::store::{Grant, LeaseRef, RenewResponse, Store, lease_deadline};
+use crate::sys::{BootTime, Env, MAX_TIME_LIMIT, lock};
 use crate::{Error, ErrorKind, LockOptions, LostReason, Result};
 
-pub(super) const MAX_BATCH: usize = 500;
 /// The shortest response timeout and retry delay, however little is left of a lease.
 const MIN_DELAY: Duration = Duration::from_millis(50);
 /// Renewals are moved earlier by up to `ttl / ALIGNMENT_DIVISOR`, so that they share a batch.
@@ -31,6 +32,7 @@ pub(crate) struct Watchdog {
     reaper: Reaper,
     next_id: AtomicU64,
     schedule: Mutex<Schedule<u64, Entry>>,
+    queues: RenewalQueues,
     wakeup: Notify,
 }
 
@@ -42,8 +44,8 @@ struct Entry {
 
 impl Watchdog {
     pub(super) fn new(env: Env, reaper: Reaper) -> Self {
-        let (next_id, schedule, wakeup) = Default::default();
-        Self { env, reaper, next_id, schedule, wakeup }
+        let (next_id, schedule, queues, wakeup) = Default::default();
+        Self { env, reaper, next_id, schedule, queues, wakeup }
     }
 
     /// Starts watching a lease that `store` has granted.
@@ -130,11 +132,11 @@ impl Watchdog {
     pub(crate) async fn renew_now(self: &Arc<Self>, lease: &Arc<LeaseState>) -> Result<()> {
         let sent = self.env.now();
         let request = lease.request();
-        let deadline = lease.deadline().min(sent + REQUEST_TIMEOUT);
         // Even a request that gets no response may extend the lease in the store.
         let confirmed_ttl = lease.take_confirmed_ttl();
         let renewal = lease.store().renew(from_ref(&request));
-        let responses = timeout_at(&self.env, deadline, renewal).await;
+        let renewal = within_limit(lease.store().availability().env(), REQUEST_TIMEOUT, renewal);
+        let responses = timeout_at(&self.env, lease.deadline(), renewal).await.flatten();
         let responses = responses.ok_or_else(Error::no_response)??;
         self.on_responses(from_ref(lease), sent, from_ref(&request), &responses);
         match (lease.lost_reason(), responses.first()) {
@@ -182,7 +184,7 @@ impl Watchdog {
             let (renewals, overdue) = self.take_due(now);
             overdue.iter().for_each(|lease| self.expire(lease));
             for batch in batches(renewals, now) {
-                self.env.spawn_watchdog(Box::pin(Arc::clone(&self).renew_batch(batch)));
+                self.env.spawn_watchdog(Box::pin(Arc::clone(&self).renew_in_turn(batch)));
             }
             let Some(next) = lock(&self.schedule).plan_sleep() else { return };
             timeout_at(&self.env, next, self.wakeup.notified()).await;
@@ -226,14 +228,26 @@ impl Watchdog {
         }
     }
 
-    async fn renew_batch(self: Arc<Self>, leases: Vec<Arc<LeaseState>>) {
+    async fn renew_in_turn(self: Arc<Self>, due: Leases) {
+        let queue = self.queues.of(due[0].store());
+        let (slot, mut leases) = queue.admit(&self.env, due).await;
+        leases.retain(|lease| lease.renews() && self.watches(lease));
+        let slot = slot.map(Arc::new);
+        let batches = batches(leases, self.env.now()).into_iter();
+        let renewals = join_all(batches.map(|batch| self.renew_batch(batch, slot.clone())));
+        drop(slot);
+        renewals.await;
+    }
+
+    /// Keeps `slot` until the response has arrived or is overdue.
+    async fn renew_batch(self: &Arc<Self>, leases: Leases, slot: Option<Arc<SemaphorePermit<'_>>>) {
         let requests: Vec<LeaseRef> = leases.iter().map(|lease| lease.request()).collect();
         let sent = self.env.now();
         // Leave time for a second try, because the first may use a dead connection.
         let timeouts = leases
             .iter()
             .map(|lease| (lease.ttl() / 3).min((lease.deadline().since(sent) / 2).max(MIN_DELAY)));
-        let timeout = timeouts.fold(REQUEST_TIMEOUT, Duration::min);
+        let timeout = timeouts.fold(leases[0].store().time_limit(REQUEST_TIMEOUT), Duration::min);
         let availability = leases[0].store().availability();
         let mut renewal = leases[0].store().renew(&requests);
         let responses = match timeout_at(&self.env, sent + timeout, &mut renewal).await {
@@ -244,11 +258,14 @@ impl Watchdog {
                 Vec::new()
             }
             None => {
+                drop(slot);
+                // However slow the store has been, the next try must not trust this connection.
+                availability.env().pace().restrict_to(timeout);
                 availability.report(false);
                 self.on_responses(&leases, sent, &requests, &[]);
                 // On a slow network the retries are late too, so this response is still useful.
                 let last = leases.iter().map(|lease| lease.deadline()).max().unwrap_or_default();
-                match timeout_at(&self.env, last.min(sent + REQUEST_TIMEOUT), renewal).await {
+                match timeout_at(&self.env, last.min(sent + MAX_TIME_LIMIT), renewal).await {
                     Some(Ok(responses)) => responses,
                     _ => return,
                 }
@@ -328,28 +345,4 @@ impl Watchdog {
         let alignment = u64::try_from((ttl / ALIGNMENT_DIVISOR).as_nanos()).unwrap_or(1).max(1);
         BootTime::from_nanos(at.as_nanos() / alignment * alignment)
     }
-}
-
-/// Groups leases by store. Leases that are about to expire get batches of their own, because they
-/// need a shorter timeout. So do those that share their lock, whose renewal may have to wait for the
-/// other holders'. The order is kept, so that simulations are reproducible.
-fn batches(mut leases: Vec<Arc<LeaseState>>, now: BootTime) -> Vec<Vec<Arc<LeaseState>>> {
-    let key = |lease: &LeaseState| {
-        let is_urgent = lease.deadline().since(now) < lease.ttl() / 4;
-        (Arc::as_ptr(lease.store()).addr(), is_urgent, lease.mode() == LockMode::Exclusive)
-    };
-    let mut batches = Vec::new();
-    while let Some(first) = leases.first().map(|lease| key(lease)) {
-        let is_batched = leases[0].store().capabilities().batched_renewals;
-        let mut group: Vec<_> = leases.extract_if(.., |lease| key(lease) == first).collect();
-        if is_batched {
-            batches.extend(group.chunks(MAX_BATCH).map(<[_]>::to_vec));
-        } else {
-            // A batch would time out as a whole if one of its requests did.
-            group.sort_by(|a, b| a.lease_ref().name.cmp(&b.lease_ref().name));
-            let by_lock = group.chunk_by(|a, b| a.lease_ref().name == b.lease_ref().name);
-            batches.extend(by_lock.map(<[_]>::to_vec));
-        }
-    }
-    batches
 }

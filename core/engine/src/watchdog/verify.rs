@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::renew::MAX_BATCH;
+use super::batches::MAX_BATCH;
 use super::{LeaseState, Runtime};
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::{Backoff, timeout_at};
+use crate::runtime::{Backoff, within_limit};
 use crate::store::{LeaseRef, RenewResponse, Store};
 
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -63,7 +63,8 @@ impl Verifier {
 
     /// Checks the leases that are still held, and returns those that got no response.
     async fn check(&self, leases: &[Arc<LeaseState>]) -> Vec<Arc<LeaseState>> {
-        let Runtime { env, watchdog, .. } = &*self.runtime;
+        let watchdog = &self.runtime.watchdog;
+        let env = self.store.availability().env();
         let leases: Vec<_> = leases.iter().filter(|lease| watchdog.watches(lease)).collect();
         if leases.is_empty() {
             return Vec::new();
@@ -72,7 +73,7 @@ impl Verifier {
         let lock_delay = Duration::ZERO;
         let requests: Vec<_> =
             leases.iter().map(|lease| LeaseRef { ttl, lock_delay, ..lease.request() }).collect();
-        let renewal = timeout_at(env, env.now() + REQUEST_TIMEOUT, self.store.renew(&requests));
+        let renewal = within_limit(env, REQUEST_TIMEOUT, self.store.renew(&requests));
         let mut responses = renewal.await.and_then(Result::ok).unwrap_or_default().into_iter();
         let mut unverified = Vec::new();
         for lease in leases {

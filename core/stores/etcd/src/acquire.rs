@@ -340,7 +340,8 @@ impl EtcdStore {
 
     /// Tries one lock of a batch whose requests succeed or fail independently.
     pub(super) async fn try_acquire_one(&self, request: &AcquireRequest) -> Result<TryAcquire> {
-        let results = self.try_acquire_all(from_ref(request)).await?;
+        let results = Box::pin(self.try_acquire_all(from_ref(request)));
+        let results = self.admission.run(&self.env, results).await?;
         results.into_iter().next().ok_or_else(Error::no_response)
     }
 }

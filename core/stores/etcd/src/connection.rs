@@ -4,31 +4,37 @@
 //! instead uses one member until a request fails or times out there, and then moves to the next.
 //! Once that member has responded, the client's other pool follows without a timeout of its own.
 
-use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use etcd_client::{Channel, Client, ConnectOptions, Txn, TxnResponse};
+use futures_util::StreamExt;
 use futures_util::future::Shared;
+use futures_util::stream::FuturesUnordered;
+use hyper_util::rt::TokioIo;
 use leasehold_engine::raw::limits::MAX_RESPONSE_BYTES;
-use leasehold_engine::raw::runtime::{read_file, timeout_at};
+use leasehold_engine::raw::runtime::{
+    connect_within_limit, read_file, run_unless, silence, within_limit,
+};
 use leasehold_engine::raw::session::{Task, spawn_shared};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{Env, record_if_reply};
 use leasehold_engine::{Error, ErrorKind, Result};
-use leasehold_net::TlsOptions;
 use leasehold_net::tls::{handshake_advice, system_certificates};
+use leasehold_net::{Resolver, TlsOptions, tcp};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity, Uri};
 
 use super::EtcdUrl;
 use super::error::{convert, convert_login, root_cause};
 
-/// How long a member may be silent before the next one is tried. The second try gets twice as long.
+/// How long a fast member may be silent before the next one is tried. The second try gets twice as long.
 const REQUEST_SILENCE: Duration = Duration::from_millis(1500);
 /// Shorter, because a short lease has time for few tries.
 const RENEWAL_SILENCE: Duration = Duration::from_millis(750);
+/// The time for a request over all its tries, if some member has only been silent.
+const LATE_RESPONSE_TIMEOUT: Duration = REQUEST_SILENCE.saturating_mul(3);
 /// Includes the login, for which etcd computes a slow password hash.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -45,6 +51,7 @@ pub(super) struct Pool {
     pub(super) env: Env,
     pub(super) url: EtcdUrl,
     role: Role,
+    resolver: Arc<Resolver>,
     /// The latest generation in which either of the client's pools got a response.
     responsive: Arc<AtomicUsize>,
     state: Mutex<State>,
@@ -68,17 +75,29 @@ pub(super) struct Connection {
 impl Pool {
     /// Creates a client's pool for requests, which starts with the first member.
     pub(super) fn for_requests(url: &EtcdUrl, env: &Env) -> Self {
-        Self::new(url, env, Role::Requests, Arc::default())
+        Self::new(url, env, Role::Requests, Arc::new(Resolver::new(env)), Arc::default())
     }
 
     /// Creates the same client's pool for renewals.
     pub(super) fn for_renewals(&self) -> Self {
-        Self::new(&self.url, &self.env, Role::Renewal, Arc::clone(&self.responsive))
+        Self::new(
+            &self.url,
+            &self.env,
+            Role::Renewal,
+            Arc::clone(&self.resolver),
+            Arc::clone(&self.responsive),
+        )
     }
 
-    fn new(url: &EtcdUrl, env: &Env, role: Role, responsive: Arc<AtomicUsize>) -> Self {
+    fn new(
+        url: &EtcdUrl,
+        env: &Env,
+        role: Role,
+        resolver: Arc<Resolver>,
+        responsive: Arc<AtomicUsize>,
+    ) -> Self {
         let state = Mutex::new(State { generation: 0, connection: None, closed: false });
-        Self { env: env.clone(), url: url.clone(), role, responsive, state }
+        Self { env: env.clone(), url: url.clone(), role, resolver, responsive, state }
     }
 
     /// Sends a request that is safe to repeat, to each member in turn until one responds.
@@ -102,67 +121,94 @@ impl Pool {
         self.call(|client| send_txn(client, txn.clone())).await
     }
 
+    /// A request whose member is silent stays in flight beside the next try, and the first response wins.
     async fn call_with<T, F>(&self, resend: bool, request: impl Fn(Client) -> F) -> Result<T>
     where
         F: Future<Output = Result<T, etcd_client::Error>>,
     {
-        let silence = if self.role == Role::Renewal { RENEWAL_SILENCE } else { REQUEST_SILENCE };
+        let floor = if self.role == Role::Renewal { RENEWAL_SILENCE } else { REQUEST_SILENCE };
+        let started = self.env.now();
+        let mut overdue = FuturesUnordered::new();
+        let mut error = None;
         // A single member is tried twice, because its connection may have been closed while idle.
-        let mut tries_left = self.url.endpoints.len().max(2);
-        let mut timeout = silence;
-        loop {
+        for index in 0..self.url.endpoints.len().max(2) {
             let (generation, connecting) = self.current()?;
-            let (error, sent) = match connecting.await {
-                Err(error) => (error, false),
-                Ok(connection) => {
-                    // A gRPC call's future is large. Nested in those of its callers, it can
-                    // overflow the stack of a binding's thread.
-                    let request = Box::pin(request(connection.client.clone()));
-                    match self.response(generation, &connection, timeout, request).await {
-                        Err(error) if error.kind() == ErrorKind::StoreUnavailable => (error, true),
-                        result => return result,
-                    }
+            let mut sent = None;
+            let try_member = async {
+                let connection = connecting.await?;
+                // A gRPC call's future is large. Nested in those of its callers, it can overflow the
+                // stack of a binding's thread.
+                let request = Box::pin(request(connection.client.clone()));
+                let response =
+                    Box::pin(self.response(generation, Arc::clone(&connection), request));
+                let floor = if index == 0 { floor } else { 2 * floor };
+                Ok(self.unless_silent(&connection, floor, sent.insert(response)).await)
+            };
+            let outcome = run_unless(first_success(&mut overdue), try_member).await;
+            let may_go_on = resend || sent.is_none();
+            let failure = match outcome {
+                Err(late_response) => return Ok(late_response),
+                Ok(Err(failure)) => failure,
+                Ok(Ok(Some(Err(failure)))) if failure.kind() == ErrorKind::StoreUnavailable => {
+                    failure
+                }
+                Ok(Ok(Some(result))) => return result,
+                Ok(Ok(None)) => {
+                    overdue.extend(sent);
+                    let message = format!("etcd at {} did not respond", self.endpoint(generation));
+                    Error::new(ErrorKind::StoreUnavailable, message)
                 }
             };
-            self.fail_over(generation, &error);
-            (tries_left, timeout) = (tries_left - 1, 2 * silence);
-            if tries_left == 0 || (sent && !resend) || error.kind() != ErrorKind::StoreUnavailable {
-                return Err(error);
-            }
-        }
-    }
-
-    /// Waits for `request` as long as the member keeps answering other requests.
-    async fn response<T>(
-        &self,
-        generation: usize,
-        connection: &Connection,
-        timeout: Duration,
-        request: impl Future<Output = Result<T, etcd_client::Error>>,
-    ) -> Result<T> {
-        /// A member can respond to some requests and lose others, for example in an election.
-        const MAX_ROUNDS: u32 = 4;
-        let mut request = pin!(request);
-        let endpoint = self.endpoint(generation);
-        for _ in 0..MAX_ROUNDS {
-            let responses = connection.responses.load(Ordering::Relaxed);
-            if let Some(result) =
-                timeout_at(&self.env, self.env.now() + timeout, &mut request).await
-            {
-                let hint = if responses == 0 { tls_hint(&self.url) } else { "" };
-                if result.is_ok() {
-                    connection.responses.fetch_add(1, Ordering::Relaxed);
-                    self.responsive.fetch_max(generation, Ordering::Relaxed);
-                }
-                let result = result.map_err(|error| convert(endpoint, hint, &error));
-                record_if_reply(&self.env, &result);
-                return result;
-            }
-            if connection.responses.load(Ordering::Relaxed) == responses {
+            self.fail_over(generation, &failure);
+            if error.insert(failure).kind() != ErrorKind::StoreUnavailable || !may_go_on {
                 break;
             }
         }
-        Err(Error::new(ErrorKind::StoreUnavailable, format!("etcd at {endpoint} did not respond")))
+        let error = error.unwrap_or_else(Error::no_response);
+        if overdue.is_empty() {
+            return Err(error);
+        }
+        let limit = silence(&self.env, LATE_RESPONSE_TIMEOUT, || started);
+        run_unless(limit, first_success(&mut overdue)).await.map_err(|()| error)
+    }
+
+    async fn response<T>(
+        &self,
+        generation: usize,
+        connection: Arc<Connection>,
+        request: impl Future<Output = Result<T, etcd_client::Error>>,
+    ) -> Result<T> {
+        let sent = self.env.now();
+        let result = request.await;
+        if result.is_ok() {
+            self.env.record_response(sent);
+            connection.responses.fetch_add(1, Ordering::Relaxed);
+            self.responsive.fetch_max(generation, Ordering::Relaxed);
+        }
+        let has_responded = connection.responses.load(Ordering::Relaxed) > 0;
+        let hint = if has_responded { "" } else { tls_hint(&self.url) };
+        let result = result.map_err(|error| convert(self.endpoint(generation), hint, &error));
+        record_if_reply(&self.env, &result);
+        result
+    }
+
+    /// Waits for `response` as long as the member keeps answering other requests.
+    async fn unless_silent<F: Future + Unpin>(
+        &self,
+        connection: &Connection,
+        floor: Duration,
+        mut response: F,
+    ) -> Option<F::Output> {
+        /// A member can respond to some requests and lose others, for example in an election.
+        const MAX_ROUNDS: u32 = 4;
+        for _ in 0..MAX_ROUNDS {
+            let responses = connection.responses.load(Ordering::Relaxed);
+            let result = within_limit(&self.env, floor, &mut response).await;
+            if result.is_some() || connection.responses.load(Ordering::Relaxed) == responses {
+                return result;
+            }
+        }
+        None
     }
 
     /// Returns the current connection, for a watch.
@@ -183,7 +229,13 @@ impl Pool {
         state.generation = generation;
         let connection = state.connection.get_or_insert_with(|| {
             let endpoint = self.endpoint(generation).to_owned();
-            self.spawn(connect(self.url.clone(), endpoint, self.env.clone()))
+            self.spawn(connect(
+                self.url.clone(),
+                endpoint,
+                self.role,
+                self.env.clone(),
+                Arc::clone(&self.resolver),
+            ))
         });
         Ok((generation, connection.clone()))
     }
@@ -222,6 +274,17 @@ impl Pool {
     }
 }
 
+/// Never completes if all `requests` fail.
+async fn first_success<T>(requests: &mut FuturesUnordered<impl Future<Output = Result<T>>>) -> T {
+    loop {
+        match requests.next().await {
+            Some(Ok(response)) => return response,
+            Some(Err(_)) => {}
+            None => std::future::pending().await,
+        }
+    }
+}
+
 fn abandon(connection: Option<Task<Arc<Connection>>>) {
     if let Some(Ok(connection)) = connection.as_ref().and_then(Shared::peek) {
         connection.abandoned.cancel();
@@ -233,15 +296,22 @@ pub(super) async fn send_txn(client: Client, txn: Txn) -> Result<TxnResponse, et
     client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES).txn(txn).await
 }
 
-async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connection>> {
+async fn connect(
+    url: EtcdUrl,
+    endpoint: String,
+    role: Role,
+    env: Env,
+    resolver: Arc<Resolver>,
+) -> Result<Arc<Connection>> {
     let target = target(&url, &endpoint).await?;
     // Without a leader, a member would keep watches open and deliver nothing.
     let mut options = ConnectOptions::new().with_require_leader(true).with_auto_token_refresh(true);
     if let Some(login) = &url.credentials {
         options = options.with_user(&login.user, login.password().await?);
     }
+    let connector = tower::service_fn(move |uri| open_socket(Arc::clone(&resolver), role, uri));
     let open = async {
-        let channel = target.connect().await.map_err(|error| {
+        let channel = target.connect_with_connector(connector).await.map_err(|error| {
             let hint = match handshake_advice(&error) {
                 Some(advice) => format!(": {advice}"),
                 None => tls_hint(&url).to_owned(),
@@ -252,7 +322,7 @@ async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connect
         let login = Client::from_channel(Channel::Tonic(channel), Some(options));
         login.await.map_err(|error| convert_login(&endpoint, tls_hint(&url), &error))
     };
-    let client = timeout_at(&env, env.now() + CONNECT_TIMEOUT, open).await.ok_or_else(|| {
+    let client = connect_within_limit(&env, CONNECT_TIMEOUT, open).await.ok_or_else(|| {
         Error::new(
             ErrorKind::StoreUnavailable,
             format!("timed out connecting to etcd at {endpoint}"),
@@ -260,6 +330,17 @@ async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connect
     })??;
     let (abandoned, responses) = Default::default();
     Ok(Arc::new(Connection { client, abandoned, responses }))
+}
+
+async fn open_socket(
+    resolver: Arc<Resolver>,
+    role: Role,
+    uri: Uri,
+) -> std::io::Result<TokioIo<tcp::Socket>> {
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let port = uri.port_u16().unwrap_or_default();
+    let host = resolver.resolve(host, role == Role::Renewal).await?;
+    tcp::connect(host, port, &AtomicUsize::new(0)).await.map(TokioIo::new)
 }
 
 /// A server closes the connection without an explanation if the TLS settings do not match its own.

@@ -3,12 +3,12 @@
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use futures_util::future::{join_all, try_join_all};
-use leasehold_engine::raw::session::{Attempts, try_each};
+use leasehold_engine::raw::session::{Admission, Attempts, try_each};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{
-    AcquireRequest, Availability, BatchMode, Env, Grant, InspectQuery, KvStore, LeaseRef, Listing,
-    Page, ReleaseResponse, RenewResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
-    WaitForGraph,
+    AcquireRequest, Availability, BatchMode, BootTime, Env, Grant, InspectQuery, KvStore, LeaseRef,
+    Listing, Page, ReleaseResponse, RenewResponse, Store, StoreListener, TransferRequest,
+    TryAcquire, Wait, WaitForGraph,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, Finding, ForceReleaseOptions, ForceReleaseResult, LockInfo, Name,
@@ -36,6 +36,7 @@ pub(crate) struct EtcdStore {
     pub(super) moves: tokio::sync::Mutex<()>,
     pub(super) attempts: Attempts<Attempt>,
     pub(super) key_ids: Mutex<KeyIds>,
+    pub(super) admission: Admission,
     pub(super) listing: Listing,
     pub(super) kv_watches: Arc<KvWatches>,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
@@ -63,6 +64,7 @@ impl EtcdStore {
             moves: tokio::sync::Mutex::default(),
             attempts: Attempts::default(),
             key_ids: Mutex::default(),
+            admission: Admission::default(),
             listing: Listing::default(),
             kv_watches: Arc::default(),
             listener: OnceLock::new(),
@@ -89,7 +91,9 @@ impl Store for EtcdStore {
         Box::pin(async move {
             self.capabilities.ensure_supported(requests)?;
             match mode {
-                BatchMode::Atomic => self.try_acquire_all(requests).await,
+                BatchMode::Atomic => {
+                    self.admission.run(&self.env, Box::pin(self.try_acquire_all(requests))).await
+                }
                 BatchMode::Convert => {
                     try_join_all(requests.iter().map(|it| self.downgrade(it))).await
                 }
@@ -165,6 +169,10 @@ impl Store for EtcdStore {
 
     fn availability(&self) -> &Availability {
         &self.availability
+    }
+
+    fn last_response_at(&self) -> BootTime {
+        self.admission.last_response_at()
     }
 
     /// A linearizable read, which needs a quorum and permission for the prefix.

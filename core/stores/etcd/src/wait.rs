@@ -80,8 +80,11 @@ impl EtcdStore {
         wait: &Wait,
     ) -> Result<Grant> {
         self.capabilities.ensure_supported(from_ref(request))?;
-        let mut sent = self.env.now();
-        let mut position = self.availability.observe(self.enqueue(request)).await?;
+        let enqueue = Box::pin(async {
+            let sent = self.env.now();
+            Ok((sent, self.availability.observe(self.enqueue(request)).await?))
+        });
+        let (mut sent, mut position) = self.admission.run(&self.env, enqueue).await?;
         let session = Arc::clone(&position.attempt.session);
         if position.fits(request)? != Some(true) {
             let _ = wait.queued.set(());

@@ -1,38 +1,45 @@
 //! An HTTP client for one server. It sends each request once, and follows no redirect.
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use http::header::{DATE, HOST, USER_AGENT};
+use http::header::{DATE, HOST, RETRY_AFTER, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::limits::{MAX_SEPARATE_RENEWALS, REQUEST_TIMEOUT};
+use leasehold_engine::raw::runtime::within_limit;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{Error, ErrorKind, Result};
+use leasehold_net::Resolver;
 use leasehold_record::{Dated, Traffic};
 use tokio::sync::Semaphore;
 
 use crate::connection::{self, Cause, Connection, transport_error};
 use crate::{Endpoint, Tls};
 
-/// The most connections for renewals, and for all other requests.
+/// The most connections for requests other than renewals.
 const MAX_CONNECTIONS: usize = 16;
 /// S3 closes a connection that has been idle for about 20 s.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(15);
 /// If a request is given up after this long, its connection may have died without notice.
 const SUSPICIOUS_SILENCE: Duration = Duration::from_millis(250);
+/// The longest pause for a server that throttles without a `Retry-After`.
+const MAX_THROTTLE_DELAY: Duration = Duration::from_secs(2);
 
 /// The connections of one store to its server.
 pub struct HttpClient {
     env: Env,
     endpoint: Endpoint,
     max_body_bytes: usize,
+    resolver: Arc<Resolver>,
     preferred_address: Arc<AtomicUsize>,
+    /// Since when the server has throttled every request.
+    throttled_since: Mutex<Option<BootTime>>,
     requests: Pool,
     renewals: Pool,
 }
@@ -60,15 +67,17 @@ impl HttpClient {
     /// Creates a client that connects at its first request. A longer body than `max_body_bytes` is an error.
     #[must_use]
     pub fn new(env: &Env, endpoint: Endpoint, max_body_bytes: usize) -> Self {
-        let pool = || Pool { permits: Semaphore::new(MAX_CONNECTIONS), idle: Mutex::default() };
+        let pool = |size| Pool { permits: Semaphore::new(size), idle: Mutex::default() };
         let preferred_address = Arc::default();
         Self {
             env: env.clone(),
             endpoint,
             max_body_bytes,
+            resolver: Arc::new(Resolver::new(env)),
             preferred_address,
-            requests: pool(),
-            renewals: pool(),
+            throttled_since: Mutex::default(),
+            requests: pool(MAX_CONNECTIONS),
+            renewals: pool(MAX_SEPARATE_RENEWALS),
         }
     }
 
@@ -78,10 +87,11 @@ impl HttpClient {
         &self.endpoint
     }
 
-    /// Sends `request`, whose URL is absolute. `tls` applies if a new connection is needed.
+    /// Sends `request`, whose URL is absolute. `tls` applies if a new connection is needed. A renewal
+    /// waits for its response until the caller gives up.
     ///
     /// # Errors
-    /// `StoreUnavailable` without a response in 5 s; `StoreFailed` if TLS cannot be negotiated.
+    /// `StoreUnavailable` without a response in time; `StoreFailed` if TLS cannot be negotiated.
     pub async fn send(
         &self,
         request: Request<Bytes>,
@@ -89,7 +99,7 @@ impl HttpClient {
         traffic: Traffic,
     ) -> Result<Response> {
         let pool = if traffic == Traffic::Renewals { &self.renewals } else { &self.requests };
-        let _permit = pool.permits.acquire().await.map_err(|_| Error::closed())?;
+        let permit = pool.permits.acquire().await.map_err(|_| Error::closed())?;
         let started = self.env.now();
         let address = self.preferred_address.load(Ordering::Relaxed);
         let mut guard = SilenceGuard { client: self, address, since: Some(started) };
@@ -98,13 +108,22 @@ impl HttpClient {
                 Some(connection) => connection,
                 None => {
                     let preferred = &self.preferred_address;
-                    connection::open(&self.env, &self.endpoint, tls, preferred, traffic).await?
+                    connection::open(
+                        &self.env,
+                        &self.endpoint,
+                        tls,
+                        &self.resolver,
+                        preferred,
+                        traffic,
+                    )
+                    .await?
                 }
             };
             let response = self.exchange(&mut connection, request).await.map_err(|cause| {
                 self.reconnect();
                 transport_error(&format!("lost the connection to {}", self.endpoint), cause)
             })?;
+            self.note_throttling(&response);
             if response.status.is_server_error() {
                 self.leave_address(address);
             }
@@ -117,10 +136,30 @@ impl HttpClient {
             }
             Ok(response)
         };
-        let response = timeout_at(&self.env, started + REQUEST_TIMEOUT, exchange).await;
-        let response = response.ok_or_else(Error::no_response)?;
-        guard.since = None;
-        response
+        let mut exchange = pin!(exchange);
+        if let Some(response) = within_limit(&self.env, REQUEST_TIMEOUT, &mut exchange).await {
+            guard.since = None;
+            return response;
+        }
+        drop((guard, permit));
+        match traffic {
+            Traffic::Renewals => exchange.await,
+            Traffic::Requests => Err(Error::no_response()),
+        }
+    }
+
+    /// Without a `Retry-After`, the pause grows for as long as the throttling lasts.
+    fn note_throttling(&self, response: &Response) {
+        let mut since = lock(&self.throttled_since);
+        if ![StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE]
+            .contains(&response.status)
+        {
+            return *since = None;
+        }
+        let duration = response.received.since(*since.get_or_insert(response.received));
+        self.env.delay_retries(
+            response.retry_after().unwrap_or((duration / 2).min(MAX_THROTTLE_DELAY)),
+        );
     }
 
     async fn exchange(
@@ -139,6 +178,7 @@ impl HttpClient {
         let (parts, body) = response.into_parts();
         let body = self.read_body(body).await?;
         let received = self.env.now();
+        self.env.record_response(sent);
         Ok(Response { status: parts.status, headers: parts.headers, body, sent, received })
     }
 
@@ -202,7 +242,8 @@ struct SilenceGuard<'a> {
 impl Drop for SilenceGuard<'_> {
     fn drop(&mut self) {
         let now = self.client.env.now();
-        if self.since.is_some_and(|since| now.since(since) >= SUSPICIOUS_SILENCE) {
+        let limit = || self.client.env.time_limit(SUSPICIOUS_SILENCE);
+        if self.since.is_some_and(|since| now.since(since) >= limit()) {
             self.client.leave_address(self.address);
         }
     }
@@ -234,6 +275,16 @@ impl Response {
     pub fn date(&self) -> Option<u64> {
         let date = httpdate::parse_http_date(self.header(DATE.as_str())?).ok()?;
         Some(date.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    }
+
+    /// The header has seconds or a date (RFC 9110, section 10.2.3).
+    fn retry_after(&self) -> Option<Duration> {
+        let value = self.header(RETRY_AFTER.as_str())?;
+        if let Ok(seconds) = value.parse() {
+            return Some(Duration::from_secs(seconds));
+        }
+        let now = UNIX_EPOCH + Duration::from_secs(self.date()?);
+        httpdate::parse_http_date(value).ok()?.duration_since(now).ok()
     }
 
     /// Returns `value` with the times of this response.

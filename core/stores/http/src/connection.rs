@@ -9,9 +9,10 @@ use http_body_util::Full;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use leasehold_engine::raw::Env;
-use leasehold_engine::raw::runtime::run_unless;
+use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
+use leasehold_engine::raw::runtime::{connect_within_limit, run_unless};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
-use leasehold_net::{TlsOptions, tcp, tls};
+use leasehold_net::{Resolver, TlsOptions, tcp, tls};
 use leasehold_record::Traffic;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -38,6 +39,7 @@ pub(crate) async fn open(
     env: &Env,
     endpoint: &Endpoint,
     tls: &Tls,
+    resolver: &Arc<Resolver>,
     preferred_address: &Arc<AtomicUsize>,
     traffic: Traffic,
 ) -> Result<Connection> {
@@ -45,16 +47,22 @@ pub(crate) async fn open(
     let (mut sender, receiver) = oneshot::channel();
     let address = (endpoint.host(), endpoint.port());
     let preferred = Arc::clone(preferred_address);
+    let resolver = Arc::clone(resolver);
     let client_env = env.clone();
     let task = Box::pin(async move {
         let connect = async {
-            let socket = tcp::connect(&address.0, address.1, &preferred).await?;
+            let host = resolver.resolve(&address.0, traffic == Traffic::Renewals).await?;
+            let socket = tcp::connect(host, address.1, &preferred).await?;
             // A new client then waits for this server or the next, instead of suspecting its URL.
             client_env.record_server_reply();
             match tls {
                 Some((connector, name)) => handshake(connector.connect(name, socket).await?).await,
                 None => handshake(socket).await,
             }
+        };
+        let connect = async {
+            let connected = connect_within_limit(&client_env, REQUEST_TIMEOUT, connect).await;
+            connected.unwrap_or_else(|| Err("the server did not respond".into()))
         };
         match run_unless(sender.closed(), connect).await {
             Ok(Ok((connection, driver))) => {

@@ -4,6 +4,8 @@
 mod limited_stream;
 #[cfg(feature = "native")]
 mod pinned;
+#[cfg(feature = "native")]
+mod resolver;
 mod response_size;
 #[cfg(feature = "native")]
 pub mod sys;
@@ -14,6 +16,8 @@ pub mod tls;
 
 #[cfg(feature = "native")]
 pub use limited_stream::LimitedStream;
+#[cfg(feature = "native")]
+pub use resolver::{Addresses, Resolver};
 pub use response_size::ResponseSize;
 
 /// The TLS settings of a store URL. Files are read for each new connection, so they can be rotated.

@@ -15,6 +15,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use crate::resolver::{Addresses, Answered};
 use crate::sys::socket;
 use crate::sys::socket::{AsSocket, UnixStream};
 
@@ -28,15 +29,20 @@ const RETRANSMIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 /// Connects to `host`. `preferred` is the index of the address to try first. It advances when an
 /// address fails, so that all connections that share it lead to the same server.
-pub async fn connect(host: &str, port: u16, preferred: &AtomicUsize) -> io::Result<Socket> {
-    let addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
-    Socket::new(connect_any(&addresses, preferred).await?)
+pub async fn connect(host: Addresses, port: u16, preferred: &AtomicUsize) -> io::Result<Socket> {
+    let addresses: Vec<_> = host.list.iter().map(|ip| SocketAddr::new(*ip, port)).collect();
+    Socket::new(connect_any(&addresses, preferred).await?, host)
 }
 
 /// Connects to the Unix socket at `path`.
 pub async fn connect_unix(path: &str) -> io::Result<Socket<UnixStream>> {
     let stream = socket::connect_unix(path).await?;
-    Ok(Socket { _close_on_fork: CloseOnForkGuard::new(&stream), stream })
+    Ok(Socket {
+        _close_on_fork: CloseOnForkGuard::new(&stream),
+        stream,
+        answered: None,
+        host: Addresses::default(),
+    })
 }
 
 /// Tries each address, starting with the preferred one.
@@ -83,15 +89,23 @@ pub struct Socket<S: AsSocket = TcpStream> {
     // Dropped first, before the descriptor's number can be reused.
     _close_on_fork: CloseOnForkGuard,
     stream: S,
+    host: Addresses,
+    /// Wakes a read when `host` may have become outdated.
+    answered: Option<Answered>,
 }
 
 impl Socket {
-    fn new(stream: TcpStream) -> io::Result<Self> {
+    fn new(stream: TcpStream, host: Addresses) -> io::Result<Self> {
         stream.set_nodelay(true)?;
         let keepalive =
             TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
-        Ok(Self { _close_on_fork: CloseOnForkGuard::new(&stream), stream })
+        Ok(Self {
+            _close_on_fork: CloseOnForkGuard::new(&stream),
+            stream,
+            answered: host.answered(),
+            host,
+        })
     }
 }
 
@@ -110,6 +124,8 @@ impl<S: AsSocket + AsyncRead + Unpin> AsyncRead for Socket<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.answered.take_if(|answered| answered.as_mut().poll(context).is_ready());
+        self.host.ensure_current()?;
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }
@@ -120,6 +136,7 @@ impl<S: AsSocket + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.host.ensure_current()?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -166,7 +183,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let copy = stream.as_fd().try_clone_to_owned().unwrap();
-        drop(Socket::new(stream).unwrap());
+        drop(Socket::new(stream, Addresses::default()).unwrap());
         assert!(sockopt::socket_keepalive(&copy).unwrap());
         assert_eq!(sockopt::tcp_keepidle(&copy).unwrap(), KEEPALIVE_IDLE);
         #[cfg(target_os = "linux")]

@@ -35,8 +35,9 @@ pub(crate) struct Records {
     /// Limits the commits that read and then write. In a burst, each write would otherwise wait behind
     /// all reads, and time out.
     pub(crate) turns: Semaphore,
-    /// When a listing last received a page, or the queue for `turns` last advanced. Neither times out
-    /// while it makes progress.
+    /// Limits the plain reads, for the same reason.
+    pub(crate) views: Semaphore,
+    /// When an operation or a page of a listing was last completed. Others may have waited for it.
     pub(crate) last_progress_at: Mutex<BootTime>,
 }
 
@@ -161,11 +162,14 @@ impl Records {
 
     /// Reads a record, for a caller that will not write it.
     pub(crate) async fn view(&self, key: &Key) -> Result<Draft> {
+        let _turn = self.views.acquire().await;
         let mut snapshot = self.read(key, Traffic::Requests).await;
         if snapshot.as_ref().is_err_and(is_lost_connection) {
             snapshot = self.read(key, Traffic::Requests).await;
         }
-        Ok(Draft::for_view(snapshot?))
+        let snapshot = snapshot?;
+        self.record_progress();
+        Ok(Draft::for_view(snapshot))
     }
 
     /// Applies `change` to a record, and returns its result once that is known to be true. It is called
@@ -181,10 +185,14 @@ impl Records {
         let must_queue = traffic == Traffic::Requests && assumed.is_none();
         let _turn = if must_queue { self.turns.acquire().await.ok() } else { None };
         let result = self.run_rounds(key, traffic, assumed, change).await?;
-        if traffic == Traffic::Requests && self.turns.available_permits() == 0 {
-            *lock(&self.last_progress_at) = self.env.now();
+        if traffic == Traffic::Requests {
+            self.record_progress();
         }
         Ok(result)
+    }
+
+    pub(crate) fn record_progress(&self) {
+        *lock(&self.last_progress_at) = self.env.now();
     }
 
     async fn run_rounds<T>(

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{InspectQuery, Listing, Page};
 use leasehold_engine::{LockInfo, Name, Result};
 
@@ -34,10 +33,7 @@ impl Records {
                 let scan = async {
                     Ok(self.scan(Kind::Lock, prefix, in_use).await?.into_keys().collect())
                 };
-                let read_all = move |names: Vec<Name>| {
-                    *lock(&self.last_progress_at) = self.env.now();
-                    try_join_all(names.into_iter().map(read))
-                };
+                let read_all = move |names: Vec<Name>| try_join_all(names.into_iter().map(read));
                 listing.page(&self.env, page, scan, (READ_BATCH, read_all)).await
             }
         }
@@ -55,7 +51,7 @@ impl Records {
         let mut cursor = Cursor::default();
         loop {
             let page = self.backend.list(&query, cursor.position()).await?;
-            *lock(&self.last_progress_at) = self.env.now();
+            self.record_progress();
             let clock = StoreClock::of(&page, self.settings.clock_skew);
             for Stored { record, version } in page.value.records {
                 if !record.name().starts_with(prefix) {

@@ -71,6 +71,7 @@ impl RecordStore {
             local: Default::default(),
             jumps: Default::default(),
             turns: Semaphore::new(MAX_CONCURRENT_COMMITS),
+            views: Semaphore::new(MAX_CONCURRENT_COMMITS),
             last_progress_at: Default::default(),
         };
         let availability = Availability::new(env.clone());
@@ -182,9 +183,10 @@ impl Store for RecordStore {
         wait: &'a Arc<Wait>,
     ) -> BoxFuture<'a, Result<Grant>> {
         let try_once = move || {
-            let timeout = self.availability.response_timeout(wait.deadline);
+            let timeout = self.availability.response_timeout(wait.deadline)
+                + self.availability.time_to_wake();
             let send = self.try_once(request);
-            self.availability.request(BootTime::NEVER, timeout, || self.last_response_at(), send)
+            self.availability.request(timeout, || self.last_response_at(), send)
         };
         Box::pin(self.waiters.acquire(&self.records.env, request, wait, try_once))
     }

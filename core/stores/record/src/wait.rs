@@ -1,15 +1,16 @@
 //! Waiting for a lock. The store has no queue, so the first of a client's waiters polls for all of them.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use leasehold_engine::raw::runtime::{Backoff, timeout_at};
+use leasehold_engine::raw::runtime::{Backoff, run_unless, timeout_at};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{AcquireRequest, BootTime, Env, Grant, TryAcquire, Wait};
-use leasehold_engine::{Error, Name, Result};
-use tokio::sync::{MutexGuard, Notify};
+use leasehold_engine::{Error, LockMode, Name, Result};
+use tokio::sync::{MutexGuard, Notify, SetOnce};
 
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,6 +29,8 @@ struct Line {
     last_poll: Mutex<BootTime>,
     /// Notified when this client may have freed the lock.
     changed: Notify,
+    /// Set once a poll has found the lock busy.
+    busy: SetOnce<()>,
 }
 
 /// One waiter's membership of a line.
@@ -55,8 +58,9 @@ impl Waiters {
             Ok(turn) => Some(turn),
             Err(_) if full_at.is_some() => None,
             Err(_) => {
-                let _ = wait.queued.set(());
-                line.wait_for_turn(env).await
+                let Err(turn) =
+                    run_unless(line.wait_for_turn(env), line.mark_queued(request, wait)).await;
+                turn
             }
         };
         let mut backoff = Backoff::new(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
@@ -72,6 +76,7 @@ impl Waiters {
                 return Err(Error::queue_full(&request.name, limit));
             }
             let _ = wait.queued.set(());
+            let _ = line.busy.set(());
             let expires_in = holder.and_then(|holder| holder.expires_in).unwrap_or(Duration::MAX);
             let next_poll = backoff.next(env).min(env.now() + expires_in.max(MIN_POLL_INTERVAL));
             timeout_at(env, next_poll, changed).await;
@@ -96,12 +101,22 @@ impl Waiters {
 }
 
 impl Line {
+    /// An earlier waiter for permits does not show that a semaphore is full.
+    async fn mark_queued(&self, request: &AcquireRequest, wait: &Wait) -> Infallible {
+        if request.mode != LockMode::Exclusive {
+            self.busy.wait().await;
+        }
+        let _ = wait.queued.set(());
+        std::future::pending().await
+    }
+
     /// Returns `None` if the first waiter has stalled.
     async fn wait_for_turn(&self, env: &Env) -> Option<MutexGuard<'_, ()>> {
         let mut turn = pin!(self.turn.lock());
         loop {
             let last_poll = *lock(&self.last_poll);
-            let turn = timeout_at(env, last_poll + STALL_TIMEOUT, turn.as_mut()).await;
+            let turn =
+                timeout_at(env, last_poll + env.time_limit(STALL_TIMEOUT), turn.as_mut()).await;
             let mut current = lock(&self.last_poll);
             if turn.is_some() || *current == last_poll {
                 // Only one waiter takes over.

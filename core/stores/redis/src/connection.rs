@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use leasehold_engine::raw::BootTime;
-use leasehold_engine::raw::runtime::{run_unless, timeout_at};
+use leasehold_engine::raw::runtime::{run_unless, within_limit};
 use leasehold_engine::raw::sys::fork::ForkLocal;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{Error, ErrorKind, Result};
@@ -22,7 +22,7 @@ use super::liveness::Activity;
 use super::outbox::{Outbox, pipeline_of, send_pipeline};
 use super::sharding::ShardingProbe;
 
-/// A connection counts as dead if a request is given up after this much silence.
+/// A connection counts as dead if a request is given up after a silence with this floor.
 const REQUEST_SILENCE: Duration = Duration::from_millis(1500);
 /// Shorter, because a short lease has time for only one more try.
 const RENEWAL_SILENCE: Duration = Duration::from_millis(250);
@@ -34,12 +34,11 @@ const PING_TIMEOUT: Duration = Duration::from_millis(500);
 /// An open connection. Dropping it closes it.
 pub(super) struct Connection {
     redis: MultiplexedConnection,
-    /// Present if the connection may merge calls.
+    /// Present unless the connection is for renewals.
     outbox: Option<Outbox>,
     endpoint: Arc<Endpoint>,
     role: ConnectionRole,
     activity: Arc<Mutex<Activity>>,
-    max_silence: Duration,
     pub(super) opened_at: BootTime,
     pub(super) closed: CancellationToken,
     _close_on_drop: DropGuard,
@@ -64,7 +63,8 @@ impl Connection {
     ) -> Self {
         let close_on_exit = closed.clone().drop_guard();
         let driver = run_unless(closed.clone().cancelled_owned(), driver);
-        let outbox = probe.map(|probe| Outbox::new(Arc::clone(endpoint), redis.clone(), probe));
+        let outbox = (role == ConnectionRole::Requests)
+            .then(|| Outbox::new(Arc::clone(endpoint), redis.clone(), probe));
         let (outbox, writer) = outbox.unzip();
         endpoint.spawn(role, async move {
             let _close_on_exit = close_on_exit;
@@ -81,19 +81,17 @@ impl Connection {
             endpoint: Arc::clone(endpoint),
             role,
             activity,
-            max_silence: match role {
-                ConnectionRole::Requests => REQUEST_SILENCE,
-                ConnectionRole::Renewal => RENEWAL_SILENCE,
-            },
             opened_at: endpoint.env.now(),
             _close_on_drop: closed.clone().drop_guard(),
             closed,
         }
     }
 
-    /// Allows a distant server to stay silent for longer.
-    pub(super) fn set_round_trip_time(&mut self, time: Duration) {
-        self.max_silence = self.max_silence.max(3 * time);
+    fn max_silence(&self) -> Duration {
+        self.endpoint.env.time_limit(match self.role {
+            ConnectionRole::Requests => REQUEST_SILENCE,
+            ConnectionRole::Renewal => RENEWAL_SILENCE,
+        })
     }
 
     /// Sends a pipeline. If the caller gives up on a silent server, the connection is closed.
@@ -104,6 +102,9 @@ impl Connection {
             Some(outbox) => outbox.send(commands).await,
             None => send_pipeline(&self.redis, &pipeline_of(commands)).await,
         };
+        if replies.is_ok() {
+            self.endpoint.env.record_response(pending.sent);
+        }
         pending.sent = BootTime::NEVER;
         replies.map_err(|error| {
             self.closed.cancel();
@@ -114,34 +115,32 @@ impl Connection {
         })
     }
 
-    /// Returns whether the connection is worth using, and closes it if not.
+    /// Returns whether the connection is open. It is checked first if it has been idle for long.
     pub(super) async fn is_usable(&self) -> bool {
-        let env = &self.endpoint.env;
-        let activity = self.activity();
-        let alive = match activity.unanswered_since {
-            _ if self.closed.is_cancelled() => false,
-            // The watchdog keeps waiting for a late renewal while it sends the next one.
-            Some(since) if self.role == ConnectionRole::Renewal => {
-                env.now().since(since) < self.max_silence
-            }
-            None if env.now().since(activity.last_read) > MAX_IDLE => self.ping(PING_TIMEOUT).await,
-            _ => true,
-        };
-        if !alive {
+        let Activity { unanswered_since, last_read, .. } = self.activity();
+        let is_idle =
+            unanswered_since.is_none() && self.endpoint.env.now().since(last_read) > MAX_IDLE;
+        if is_idle && !self.closed.is_cancelled() && !self.ping(PING_TIMEOUT).await {
             self.closed.cancel();
         }
-        alive
+        !self.closed.is_cancelled()
+    }
+
+    /// Returns whether a reply is overdue.
+    pub(super) fn is_silent(&self) -> bool {
+        let since = self.activity().unanswered_since;
+        since.is_some_and(|since| self.endpoint.env.now().since(since) >= self.max_silence())
     }
 
     /// Sends a request, so that the connection is closed if it is dead.
     pub(super) async fn close_if_silent(&self) {
-        self.ping(self.max_silence + PING_TIMEOUT).await;
+        self.ping(self.max_silence() + PING_TIMEOUT).await;
     }
 
     async fn ping(&self, timeout: Duration) -> bool {
         let env = &self.endpoint.env;
         let ping = self.send(vec![cmd("PING")]);
-        matches!(timeout_at(env, env.now() + timeout, ping).await, Some(Ok(_)))
+        matches!(within_limit(env, timeout, ping).await, Some(Ok(_)))
     }
 
     pub(super) fn activity(&self) -> Activity {
@@ -163,7 +162,7 @@ impl Drop for Pending<'_> {
         let activity = self.connection.activity();
         let silent_since =
             activity.unanswered_since.unwrap_or(self.sent).min(self.sent).max(activity.last_read);
-        if self.connection.endpoint.env.now().since(silent_since) >= self.connection.max_silence {
+        if self.connection.endpoint.env.now().since(silent_since) >= self.connection.max_silence() {
             self.connection.closed.cancel();
         }
     }

@@ -1,7 +1,6 @@
 //! Everything that is needed to open a connection to one server.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use leasehold_engine::raw::{Env, ProviderCache, read_password_file};
 use leasehold_engine::{BoxFuture, Credentials, Result};
@@ -9,8 +8,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
 use super::{ConnectionRole, FailoverListener, Protocol, RedisConfig, ServerMode};
-
-pub(super) const MAX_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A bidirectional byte stream.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -104,7 +104,6 @@ impl Handshake<'_> {
         let subscription = self.subscription.filter(|_| protocol == Protocol::Resp3);
         let info = self.info(protocol);
         let options = options(subscription);
-        let sent = env.now();
         let opened = MultiplexedConnection::new_with_config(&info, stream, options).await;
         let (mut redis, driver) =
             opened.map_err(|error| self.rejection(&lock(&activity).explain(error)))?;
@@ -112,7 +111,7 @@ impl Handshake<'_> {
         let may_merge = self.endpoint.config.mode == ServerMode::Standalone;
         let probe =
             subscription.filter(|_| may_merge).map(|(channel, _)| ShardingProbe::new(channel));
-        let mut connection = Connection::start(
+        let connection = Connection::start(
             self.endpoint,
             self.role,
             redis.clone(),
@@ -122,13 +121,13 @@ impl Handshake<'_> {
             probe,
         );
 
+        let sent = env.now();
         let pipeline = self.commands(protocol, subscription);
         let replies = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await;
         let replies =
             replies.map_err(|error| self.rejection(&connection.activity().explain(error)))?;
         env.record_server_reply();
-        let round_trips = if protocol == Protocol::Resp3 { 2 } else { 1 };
-        connection.set_round_trip_time(env.now().since(sent) / round_trips);
+        env.record_response(sent);
         for (index, reply) in replies.iter().enumerate() {
             match reply {
                 Value::ServerError(error) => return Err(self.server_rejection(error)),

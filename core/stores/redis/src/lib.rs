@@ -126,7 +126,7 @@ fn connect(url: &RedisUrl, context: &OpenContext) -> Arc<dyn QueueBackend> {
     let config = RedisConfig { credentials: context.credentials.clone(), ..url.config() };
     match &url.topology {
         Topology::Single | Topology::Unix(_) => {
-            let connector = Arc::new(TcpConnector::new(url.clone()));
+            let connector = Arc::new(TcpConnector::new(url.clone(), env));
             open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
         }
         Topology::Sentinel(seeds, service) => sentinel::open(url, seeds, service, env, &config),

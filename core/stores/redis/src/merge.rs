@@ -19,9 +19,14 @@ pub(super) type CallCounts = SmallVec<[usize; 4]>;
 
 /// Returns whether `command` calls `batch.lua` by its hash.
 pub(super) fn is_mergeable(command: &Cmd) -> bool {
-    let operation = || arguments(command).nth(HEADER_LEN + key_count(command));
     arguments(command).next() == Some(b"EVALSHA")
-        && operation().is_some_and(|operation| OPERATIONS.contains(&operation))
+        && operation(command).is_some_and(|operation| OPERATIONS.contains(&operation))
+}
+
+/// Returns the name that a script call has after its keys.
+pub(super) fn operation(command: &Cmd) -> Option<&[u8]> {
+    arguments(command).next().filter(|name| name.starts_with(b"EVAL"))?;
+    arguments(command).nth(HEADER_LEN + key_count(command))
 }
 
 /// Merges consecutive `calls`. A lock is in each command at most once, because the script reorders them.

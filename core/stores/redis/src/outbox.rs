@@ -6,17 +6,25 @@
 use std::io;
 use std::sync::Arc;
 
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{FutureExt, Stream, StreamExt, stream};
+use leasehold_engine::raw::KvEntry;
 use leasehold_engine::raw::runtime::WriteBatch;
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, Pipeline, RedisResult, Value};
 use smallvec::SmallVec;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::coop::unconstrained;
 
 use super::endpoint::Endpoint;
 use super::merge::{self, MAX_CALLS, is_mergeable};
 use super::sharding::ShardingProbe;
+
+/// The room for replies that are due, in KiB. Redis closes a subscriber's connection once it has buffered
+/// 32 MiB for it, or 8 MiB for a minute (`client-output-buffer-limit`).
+const WINDOW_KIB: u32 = 8 * 1024;
+const ENTRY_KIB: u32 = (KvEntry::MAX_VALUE >> 10) as u32 + 1;
+/// Far more than most replies have, so that the window also bounds the number of requests in flight.
+const REQUEST_KIB: u32 = 32;
 
 struct Request {
     commands: Vec<Cmd>,
@@ -36,14 +44,17 @@ impl Outbox {
     pub(super) fn new(
         endpoint: Arc<Endpoint>,
         redis: MultiplexedConnection,
-        probe: ShardingProbe,
+        probe: Option<ShardingProbe>,
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let writer = Writer { endpoint, redis, probe };
         let run = async move {
+            let window = &Semaphore::new(WINDOW_KIB as usize);
+            let admit =
+                |group| async move { (window.acquire_many(reply_kib(&group)).await, group) };
             // A group is sent on its first poll, which tokio's budget must not postpone past a later one's.
-            let send = |group| unconstrained(writer.send(group));
-            writer.groups(receiver).for_each_concurrent(None, send).await;
+            let send = |(room, group)| unconstrained(writer.send(group)).map(|()| drop(room));
+            writer.groups(receiver).then(admit).for_each_concurrent(None, send).await;
         };
         (Self(sender), run)
     }
@@ -60,7 +71,7 @@ impl Outbox {
 struct Writer {
     endpoint: Arc<Endpoint>,
     redis: MultiplexedConnection,
-    probe: ShardingProbe,
+    probe: Option<ShardingProbe>,
 }
 
 impl Writer {
@@ -76,6 +87,7 @@ impl Writer {
             }
             let mut group = Group::from_buf([first]);
             while group[0].is_mergeable
+                && self.probe.is_some()
                 && group.len() < MAX_CALLS
                 && let Ok(next) = receiver.try_recv()
             {
@@ -95,22 +107,29 @@ impl Writer {
         let Some((first, others)) = group.split_first_mut() else { return };
         let mut commands = std::mem::take(&mut first.commands);
         others.iter_mut().for_each(|request| commands.append(&mut request.commands));
-        let can_merge = first.is_mergeable && commands.len() > 1;
-        let must_probe = can_merge && !self.probe.allows_merging(self.endpoint.env.now());
-        let replies = if can_merge && !must_probe {
+        let probe = self.probe.as_ref().filter(|_| first.is_mergeable && commands.len() > 1);
+        let must_probe = probe.is_some_and(|it| !it.allows_merging(self.endpoint.env.now()));
+        let replies = if let Some(probe) = probe.filter(|_| !must_probe) {
             let (pipeline, counts) = merge::merge(commands);
             let replies = send_pipeline(&self.redis, &pipeline).await;
             let merged = replies.iter().flatten().zip(&counts).filter(|(_, count)| **count > 1);
-            merged.for_each(|(reply, _)| self.probe.on_merged_reply(&self.endpoint, reply));
+            merged.for_each(|(reply, _)| probe.on_merged_reply(&self.endpoint, reply));
             replies.map(|all| merge::split(all, &counts))
         } else {
             send_pipeline(&self.redis, &pipeline_of(commands)).await
         };
         respond(group, &lengths, replies);
-        if must_probe {
-            Box::pin(self.probe.run(&self.endpoint, self.redis.clone())).await;
+        if let Some(probe) = probe.filter(|_| must_probe) {
+            Box::pin(probe.run(&self.endpoint, self.redis.clone())).await;
         }
     }
+}
+
+/// Returns how much of the window the replies to `group` may take.
+fn reply_kib(group: &Group) -> u32 {
+    let returns_entry = |it: &&Cmd| merge::operation(it).is_some_and(|it| it.starts_with(b"kv_"));
+    let entries = group.iter().flat_map(|it| &it.commands).filter(returns_entry).count() as u32;
+    (entries * ENTRY_KIB + group.len() as u32 * REQUEST_KIB).min(WINDOW_KIB)
 }
 
 /// Gives each request of `group` as many `replies` as it had commands.

@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use leasehold_engine::raw::runtime::{Backoff, run_unless, timeout_at};
+use leasehold_engine::raw::limits::CONNECT_TIMEOUT;
+use leasehold_engine::raw::runtime::{
+    Backoff, connect_within_limit, run_unless, timeout_at, within_limit,
+};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
@@ -13,7 +16,7 @@ use redis::{Cmd, Value};
 use tokio::sync::Notify;
 
 use super::connection::Connection;
-use super::endpoint::{Endpoint, MAX_CONNECT_TIMEOUT};
+use super::endpoint::Endpoint;
 use super::error::Failure;
 use super::handshake::{Handshake, Subscription};
 use super::{
@@ -50,6 +53,9 @@ struct Slot {
 
 struct State {
     status: Status,
+    /// A renewal connection that has gone silent. It stays open for its late replies, until a new
+    /// connection shows that the server is not merely slow.
+    retired: Option<Arc<Connection>>,
     backoff: Backoff,
     connect_timeout: Duration,
 }
@@ -79,7 +85,13 @@ impl Standalone {
     pub(super) fn disconnect(&self) {
         for slot in [&self.requests, &self.renewals] {
             slot.current().inspect(|connection| connection.closed.cancel());
+            slot.close_retired();
         }
+    }
+
+    /// Opens the connection for requests, unless it is open.
+    pub(super) async fn connect(&self) -> Result<()> {
+        self.requests.get().await.map(drop)
     }
 
     /// A server that accepts no new connections may still serve the existing one.
@@ -131,7 +143,7 @@ impl Transport for Standalone {
         Box::pin(async move {
             let protocol = &self.requests.endpoint.protocol;
             if protocol.get().is_none() {
-                self.requests.get().await?;
+                self.connect().await?;
             }
             Ok(protocol.get() == Some(&Protocol::Resp2))
         })
@@ -150,6 +162,7 @@ impl Transport for Standalone {
             if let Status::Open(connection) = previous {
                 connection.closed.cancel();
             }
+            slot.close_retired();
             slot.changed.notify_waiters();
         }
         self.requests.endpoint.connector.close();
@@ -166,8 +179,9 @@ impl Slot {
     fn new(endpoint: &Arc<Endpoint>, role: ConnectionRole) -> Arc<Self> {
         let state = State {
             status: Status::Idle,
+            retired: None,
             backoff: new_backoff(),
-            connect_timeout: MAX_CONNECT_TIMEOUT,
+            connect_timeout: CONNECT_TIMEOUT,
         };
         Arc::new(Self {
             endpoint: Arc::clone(endpoint),
@@ -189,7 +203,24 @@ impl Slot {
 
     async fn usable(&self) -> Option<Arc<Connection>> {
         let connection = self.current()?;
+        if self.role == ConnectionRole::Renewal && connection.is_silent() {
+            self.retire(connection);
+            return None;
+        }
         connection.is_usable().await.then_some(connection)
+    }
+
+    fn retire(&self, connection: Arc<Connection>) {
+        let mut state = lock(&self.state);
+        if matches!(&state.status, Status::Open(current) if Arc::ptr_eq(current, &connection)) {
+            state.status = Status::Idle;
+            state.retired = Some(connection);
+        }
+    }
+
+    fn close_retired(&self) {
+        let retired = lock(&self.state).retired.take();
+        retired.inspect(|connection| connection.closed.cancel());
     }
 
     /// Returns the connection, opening one if necessary.
@@ -231,9 +262,10 @@ impl Slot {
     async fn run(self: Arc<Self>, timeout: Duration) {
         let env = &self.endpoint.env;
         let started = env.now();
-        let result = self.open(started + timeout).await;
+        let result = self.open(timeout).await;
         let closed = result.as_ref().ok().map(|connection| connection.closed.clone());
         if closed.is_some() {
+            self.close_retired();
             self.check_sibling(started);
         }
         self.finish_connecting(result, env.now().since(started));
@@ -246,8 +278,10 @@ impl Slot {
     /// Deals with the other role's connection, if it is older than the one that was begun at `started`.
     /// The host name may lead to another server now, and the older connection may be dead.
     fn check_sibling(&self, started: BootTime) {
-        let sibling = self.sibling.get().and_then(Weak::upgrade).and_then(|slot| slot.current());
-        let Some(older) = sibling.filter(|connection| connection.opened_at < started) else {
+        let Some(sibling) = self.sibling.get().and_then(Weak::upgrade) else { return };
+        sibling.close_retired();
+        let Some(older) = sibling.current().filter(|connection| connection.opened_at < started)
+        else {
             return;
         };
         match self.role {
@@ -260,18 +294,23 @@ impl Slot {
         }
     }
 
-    async fn open(&self, deadline: BootTime) -> Result<Connection> {
+    async fn open(&self, timeout: Duration) -> Result<Connection> {
         let Self { endpoint, role, .. } = self;
+        let credentials = within_limit(&endpoint.env, timeout, endpoint.credentials(*role));
         let open = async {
-            let credentials = endpoint.credentials(*role).await?;
+            let credentials = match credentials.await? {
+                Ok(credentials) => credentials,
+                Err(error) => return Some(Err(error)),
+            };
             let subscription = self.subscription.get();
-            Handshake { endpoint, role: *role, subscription, credentials }.run().await
+            let handshake = Handshake { endpoint, role: *role, subscription, credentials };
+            connect_within_limit(&endpoint.env, timeout, handshake.run()).await
         };
-        let open = run_unless(endpoint.connector.replaced().cancelled_owned(), open);
-        let problem = match timeout_at(&endpoint.env, deadline, open).await {
-            Some(Ok(result)) => return result,
-            Some(Err(())) => "a failover interrupted",
-            None => "timed out",
+        let problem = match run_unless(endpoint.connector.replaced().cancelled_owned(), open).await
+        {
+            Ok(Some(result)) => return result,
+            Ok(None) => "timed out",
+            Err(()) => "a failover interrupted",
         };
         let message = format!("{problem} connecting to {}", endpoint.config.redacted_url);
         Err(Error::new(ErrorKind::StoreUnavailable, message))
@@ -302,12 +341,12 @@ impl Slot {
                 (state.status, state.backoff) = (Status::Open(Arc::new(connection)), new_backoff());
                 if self.role == ConnectionRole::Renewal {
                     state.connect_timeout =
-                        (elapsed * 10).clamp(MIN_CONNECT_TIMEOUT, MAX_CONNECT_TIMEOUT);
+                        (elapsed * 10).clamp(MIN_CONNECT_TIMEOUT, CONNECT_TIMEOUT);
                 }
             }
             Err(error) => {
                 state.status = Status::Failed(error, state.backoff.next(&self.endpoint.env));
-                state.connect_timeout = (state.connect_timeout * 2).min(MAX_CONNECT_TIMEOUT);
+                state.connect_timeout = (state.connect_timeout * 2).min(CONNECT_TIMEOUT);
             }
         }
         drop(state);

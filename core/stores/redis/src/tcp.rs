@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
+use leasehold_engine::raw::Env;
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
-use leasehold_net::{tcp, tls};
+use leasehold_net::{Resolver, tcp, tls};
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
@@ -13,19 +14,20 @@ use super::{ByteStream, ConnectionRole, Connector, RedisUrl, Topology};
 /// Connects to the server of one URL.
 pub struct TcpConnector {
     url: RedisUrl,
+    resolver: Resolver,
     preferred_address: AtomicUsize,
 }
 
 impl TcpConnector {
     /// Creates a connector for `url`.
     #[must_use]
-    pub fn new(url: RedisUrl) -> Self {
-        Self { url, preferred_address: AtomicUsize::new(0) }
+    pub fn new(url: RedisUrl, env: &Env) -> Self {
+        Self { url, resolver: Resolver::new(env), preferred_address: AtomicUsize::new(0) }
     }
 }
 
 impl Connector for TcpConnector {
-    fn connect(&self, _: ConnectionRole) -> BoxFuture<'_, Result<Box<dyn ByteStream>>> {
+    fn connect(&self, role: ConnectionRole) -> BoxFuture<'_, Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let url = &self.url;
             let unreachable = |cause| {
@@ -37,7 +39,9 @@ impl Connector for TcpConnector {
             }
             let config =
                 if url.tls { Some(tls::client_config(&url.tls_options).await?) } else { None };
-            let socket = tcp::connect(&url.host, url.port, &self.preferred_address).await;
+            let host = self.resolver.resolve(&url.host, role == ConnectionRole::Renewal).await;
+            let host = host.map_err(unreachable)?;
+            let socket = tcp::connect(host, url.port, &self.preferred_address).await;
             let socket = socket.map_err(unreachable)?;
             let Some(config) = config else { return Ok(Box::new(socket) as _) };
             let host = ServerName::try_from(url.host.clone()).map_err(|cause| {

@@ -59,6 +59,8 @@ impl Database {
         requests: Vec<AcquireRequest>,
         urgency: Urgency,
     ) -> Result<Vec<AcquireResponse>> {
+        let takes_turn = urgency == Urgency::Normal && requests[0].mode != LockMode::Exclusive;
+        let _turn = if takes_turn { self.shared_turns.acquire().await.ok() } else { None };
         let address = self.notifier.address();
         self.notifier.on_requests(&requests, address);
         let mut batch = Batch { requests: &requests, responses: vec![None; requests.len()] };
@@ -109,6 +111,7 @@ impl Database {
             queues: if may_join { Queues::HeadAndLength } else { Queues::Head },
             urgency,
             patience,
+            ttl: requests.iter().map(|request| request.ttl).min(),
             must_be_durable: |responses: &Vec<_>| {
                 responses.iter().any(|it| matches!(it, AcquireResponse::Granted { .. }))
             },

@@ -12,20 +12,21 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{join_all, select_ok};
-use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
-use leasehold_engine::raw::runtime::{run_unless, timeout_at};
+use leasehold_engine::raw::limits::{CONNECT_TIMEOUT, REQUEST_TIMEOUT};
+use leasehold_engine::raw::runtime::{connect_within_limit, run_unless, within_limit};
 use leasehold_engine::raw::{BootTime, Env, ProviderCache, record_if_reply};
 use leasehold_engine::{BoxFuture, CredentialsProvider, Error, ErrorKind, Result};
+use leasehold_net::{Addresses, Resolver};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::driver::{Connection, Driver, Failure, OnNotification, SqlError};
+use super::driver::{Connection, Driver, Failure, OnNotification, SqlError, connect_error};
 use super::script::RowWait;
 use super::statements::Statements;
+use super::url::is_socket;
 use super::{SqlUrl, Vendor};
 
-/// The default time for connecting, divided among the URL's hosts.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time for connecting is divided among the URL's hosts, and each gets at least this.
 const MIN_HOST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the other hosts are probed after a request has stalled.
 const SEARCH_DURATION: Duration = REQUEST_TIMEOUT;
@@ -50,6 +51,7 @@ pub(super) struct HostConnection {
 /// Opens the connections of one client.
 pub(super) struct Connector {
     driver: Box<dyn Driver>,
+    resolver: Resolver,
     provider: Option<ProviderCache>,
     pub(super) sql: Statements,
     pub(super) env: Env,
@@ -81,8 +83,9 @@ impl Connector {
         };
         Arc::new(Self {
             driver,
+            resolver: Resolver::new(env),
             provider: provider.map(ProviderCache::new),
-            sql: Statements::new(Arc::new(url.clone()), clock),
+            sql: Statements::new(Arc::new(url.clone()), env, clock),
             env: env.clone(),
             primary: watch::Sender::new(0),
             searching: AtomicBool::new(false),
@@ -134,8 +137,7 @@ impl Connector {
         }
         let mut error = timed_out(&url);
         for host in (0..url.hosts.len()).map(|offset| (first + offset) % url.hosts.len()) {
-            let deadline = self.env.now() + timeout;
-            let connect = self.connect_to(&url, host, deadline, on_notification.clone());
+            let connect = self.connect_to(&url, host, role, timeout, on_notification.clone());
             // A long `connect_timeout` must not keep a request from a primary that has been found.
             match run_unless(self.replaced_by_other(first, host), connect).await {
                 Ok(Ok(connection)) => {
@@ -153,8 +155,7 @@ impl Connector {
     /// Returns the number of the URL's hosts that accept writes.
     pub(super) async fn count_writable_hosts(&self) -> Result<usize> {
         let url = self.url_with_credentials(Role::Requests).await?;
-        let deadline = self.env.now() + MIN_HOST_TIMEOUT;
-        let connect = |host| self.connect_to(&url, host, deadline, None);
+        let connect = |host| self.connect_to(&url, host, Role::Requests, MIN_HOST_TIMEOUT, None);
         Ok(join_all((0..url.hosts.len()).map(connect)).await.into_iter().flatten().count())
     }
 
@@ -176,7 +177,7 @@ impl Connector {
         let suspect = self.primary();
         let url = self.url_with_credentials(role).await.ok()?;
         let search = self.find_successor(&url, suspect);
-        let successor = timeout_at(env, env.now() + SEARCH_DURATION, search).await?.ok()?;
+        let successor = within_limit(env, SEARCH_DURATION, search).await?.ok()?;
         if self.test_commit(&url, suspect).await.is_err_and(|failed| suggests_failover(&failed)) {
             self.replace_primary(suspect, successor);
         }
@@ -186,14 +187,15 @@ impl Connector {
     /// The commit is sent by itself, so that a wait in a pooler's queue is not taken for one that hangs.
     async fn test_commit(&self, url: &Arc<SqlUrl>, host: usize) -> Result<(), SqlError> {
         let env = &self.env;
-        let deadline = env.now() + COMMIT_TIMEOUT;
-        let mut connection = self.connect_to(url, host, deadline, None).await?;
+        let mut connection =
+            self.connect_to(url, host, Role::Requests, COMMIT_TIMEOUT, None).await?;
         let write = self.sql.test_write(env.attempt_id());
-        let written = timeout_at(env, deadline, connection.run_script(&write, RowWait::Long));
+        let written =
+            within_limit(env, COMMIT_TIMEOUT, connection.run_script(&write, RowWait::Long));
         written.await.ok_or_else(|| queued(url))??;
         let commit = self.sql.commit(Vec::new());
         let committed = connection.run_script(&commit, RowWait::Long);
-        let committed = timeout_at(env, env.now() + COMMIT_TIMEOUT, committed);
+        let committed = within_limit(env, COMMIT_TIMEOUT, committed);
         committed.await.ok_or_else(|| timed_out(url))?.map(drop)
     }
 
@@ -201,7 +203,7 @@ impl Connector {
     async fn find_successor(&self, url: &Arc<SqlUrl>, suspect: usize) -> Result<usize> {
         let probe = |host| async move {
             while let Err(SqlError { error, .. }) =
-                self.connect_to(url, host, BootTime::NEVER, None).await
+                self.connect_to(url, host, Role::Requests, SEARCH_DURATION, None).await
             {
                 if error.kind() != ErrorKind::StoreUnavailable {
                     return Err(error);
@@ -239,20 +241,35 @@ impl Connector {
         Ok(Arc::new(url))
     }
 
+    async fn resolve(&self, url: &SqlUrl, host: usize, role: Role) -> Result<Addresses> {
+        let (name, _) = &url.hosts[host];
+        if is_socket(name) {
+            return Ok(Addresses::default());
+        }
+        let resolved = self.resolver.resolve(name, role == Role::Renewals).await;
+        resolved.map_err(|cause| connect_error(url, cause))
+    }
+
     async fn connect_to(
         &self,
         url: &Arc<SqlUrl>,
         host: usize,
-        deadline: BootTime,
+        role: Role,
+        timeout: Duration,
         on_notification: Option<OnNotification>,
     ) -> Result<Box<dyn Connection>, SqlError> {
         let env = &self.env;
-        let login = self.driver.connect(Arc::clone(url), host, on_notification);
-        let connection = timeout_at(env, deadline, login).await.ok_or_else(|| timed_out(url))?;
+        let login = async {
+            let addresses = self.resolve(url, host, role).await?;
+            self.driver.connect(Arc::clone(url), host, addresses, on_notification).await
+        };
+        let connection =
+            connect_within_limit(env, timeout, login).await.ok_or_else(|| timed_out(url))?;
         record_if_reply(env, &connection.as_ref().map_err(|failed| failed.error.clone()));
         let mut connection = connection?;
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
-        let read_only = timeout_at(env, deadline, connection.run(self.sql.if_read_only())).await;
+        let read_only = connection.run(self.sql.if_read_only());
+        let read_only = connect_within_limit(env, timeout, read_only).await;
         if !read_only.ok_or_else(|| queued(url))??.is_empty() {
             return Err(SqlError::read_only(url));
         }

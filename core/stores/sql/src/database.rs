@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use leasehold_engine::raw::queue::HandOffNotice;
 use leasehold_engine::raw::queue::rules::HandOff;
 use leasehold_engine::raw::{AttemptId, Timestamp};
 use leasehold_engine::{Error, ErrorKind, LockInfo, Name, Result};
+use tokio::sync::Semaphore;
 
 use super::channel::is_listening;
 use super::columns::TIME_ZERO;
@@ -31,6 +33,9 @@ pub(super) struct Database {
     pub(super) requests: Arc<Pool>,
     pub(super) notifier: Arc<Notifier>,
     pub(super) merged: Arc<Merged>,
+    /// A shared grant of a new lock takes several requests. In a burst, none would otherwise finish before
+    /// all have begun.
+    pub(super) shared_turns: Arc<Semaphore>,
 }
 
 /// What a transaction reads, and how it is sent.
@@ -38,6 +43,8 @@ pub(super) struct Plan<T> {
     /// The locks, each with the attempts whose waiters are needed wherever they are in the queue.
     pub(super) locks: BTreeMap<Name, Vec<AttemptId>>,
     pub(super) queues: Queues,
+    /// The shortest ttl of its requests, which bounds how long it may keep the rows locked.
+    pub(super) ttl: Option<Duration>,
     pub(super) urgency: Urgency,
     pub(super) patience: Patience,
     /// Whether a result is committed even if nothing has changed. It may rest on an earlier commit
@@ -67,6 +74,7 @@ impl<T> Plan<T> {
         Self {
             locks,
             queues: Queues::Head,
+            ttl: None,
             urgency: Urgency::High,
             patience: Patience::Full,
             must_be_durable: |_| true,
@@ -142,7 +150,7 @@ impl Database {
             reads.push(sql.read_head(name, *limit, &plan.locks[name]));
             reads.extend((queues == Queues::HeadAndLength).then(|| sql.count_waiters(name)));
         }
-        let script = sql.lock_rows(&Vec::from_iter(limits.keys()), &reads);
+        let script = sql.lock_rows(&Vec::from_iter(limits.keys()), &reads, plan.ttl);
         // The second try of a renewal must not wait for the first, whose connection may be dead.
         let rows = limits.keys().filter(|_| queues != Queues::None).cloned().map(RowKey::Lock);
         let request = Request { urgency, patience, rows: rows.collect(), ..Request::new(script) };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
+use leasehold_net::Addresses;
 
 use super::script::{RowWait, Script};
 use super::{SqlUrl, Vendor};
@@ -30,6 +31,7 @@ pub(super) trait Driver: Send + Sync {
         &self,
         url: Arc<SqlUrl>,
         host: usize,
+        addresses: Addresses,
         on_notification: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>>;
 }

@@ -9,7 +9,7 @@ use leasehold_engine::raw::limits::MAX_RESPONSE_BYTES;
 use leasehold_engine::raw::sys::{ForkSafeOnce, lock};
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
-use leasehold_net::{ResponseSize, TlsOptions, TlsVerify, tcp, tls};
+use leasehold_net::{Addresses, ResponseSize, TlsOptions, TlsVerify, tcp, tls};
 use mysql_async::prelude::Queryable;
 use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts, Value};
 
@@ -47,6 +47,7 @@ pub(super) struct MysqlDriver {
 
 struct MysqlConnection {
     connection: Conn,
+    host: Addresses,
     url: Arc<SqlUrl>,
 }
 
@@ -55,18 +56,24 @@ impl Driver for MysqlDriver {
         &self,
         url: Arc<SqlUrl>,
         host: usize,
+        addresses: Addresses,
         _: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>> {
         Box::pin(async move {
-            let connection = self.open(&url, &url.hosts[host]).await?;
-            Ok(Box::new(MysqlConnection { connection, url }) as _)
+            let connection = self.open(&url, &url.hosts[host], &addresses).await?;
+            Ok(Box::new(MysqlConnection { connection, host: addresses, url }) as _)
         })
     }
 }
 
 impl MysqlDriver {
-    async fn open(&self, url: &SqlUrl, server: &(String, u16)) -> Result<Conn, SqlError> {
-        let options = options(url, server).await?;
+    async fn open(
+        &self,
+        url: &SqlUrl,
+        server: &(String, u16),
+        host: &Addresses,
+    ) -> Result<Conn, SqlError> {
+        let options = options(url, server).await?.resolved_ips(Some(host.list.clone()));
         let without_tls = WITHOUT_TLS.get_or_try_init(|| Ok::<_, Error>(Mutex::default()))?;
         let lacks_tls = lock(&without_tls).get(server).is_some_and(|until| self.env.now() < *until);
         let tries_tls = url.require_tls || !(lacks_tls || is_socket(&server.0));
@@ -169,6 +176,10 @@ impl MysqlConnection {
 }
 
 impl Connection for MysqlConnection {
+    fn is_closed(&self) -> bool {
+        self.host.ensure_current().is_err()
+    }
+
     fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
         Box::pin(async move { self.query(sql).await.map_err(|error| classify(&self.url, &error)) })
     }

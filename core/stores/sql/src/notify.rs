@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::queue::{AcquireResponse, BackendListener, HandOffNotice, Heartbeat};
-use leasehold_engine::raw::runtime::{run_unless, timeout_at};
+use leasehold_engine::raw::runtime::{run_unless, timeout_at, within_limit};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, BootTime};
 use leasehold_engine::{LockMode, Name, Result};
@@ -154,7 +154,7 @@ impl Notifier {
                 polled: !is_listening(address),
                 seq: 0,
                 departures: 0,
-                expires: now + REQUEST_TIMEOUT + wait.waiter_ttl,
+                expires: now + self.connector.env.time_limit(REQUEST_TIMEOUT) + wait.waiter_ttl,
             };
             state.waiters.insert(request.attempt_id, waiter);
         }
@@ -190,8 +190,10 @@ impl Notifier {
         let now = self.connector.env.now();
         for (attempt_id, wait) in heartbeats.iter().flat_map(Heartbeat::options) {
             if let Some(waiter) = state.waiters.get_mut(&attempt_id) {
-                (waiter.polled, waiter.expires) =
-                    (!is_listening(address), now + REQUEST_TIMEOUT + wait.waiter_ttl);
+                (waiter.polled, waiter.expires) = (
+                    !is_listening(address),
+                    now + self.connector.env.time_limit(REQUEST_TIMEOUT) + wait.waiter_ttl,
+                );
             }
         }
         if !is_listening(address) {
@@ -376,13 +378,12 @@ impl Notifier {
         let HostConnection { mut connection, host } =
             self.connector.connect(Role::Requests, Some(Arc::new(forward))).await.ok()?;
         let listen = Statements::listen(self.own_channel.0);
-        timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
+        within_limit(env, REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
         self.pool.query(Request::new(sql.notify(self.own_channel.0, TEST_MESSAGE))).await.ok()?;
-        let Some(test) = timeout_at(env, env.now() + TEST_TIMEOUT, messages.recv()).await else {
+        let Some(test) = within_limit(env, TEST_TIMEOUT, messages.recv()).await else {
             let url = sql.url.to_string();
             env.log(move || tracing::info!(%url, "notifications do not arrive; waiters poll"));
-            timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&format!("UN{listen}")))
-                .await;
+            within_limit(env, REQUEST_TIMEOUT, connection.run(&format!("UN{listen}"))).await;
             return Some(Subscription::Unsupported);
         };
         test??;

@@ -17,7 +17,7 @@ use futures_util::TryStreamExt;
 use leasehold_engine::raw::runtime::{run_unless, spawn_here};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use leasehold_net::sys::socket::UnixStream;
-use leasehold_net::{LimitedStream, ResponseSize, TlsOptions, TlsVerify, tcp, tls};
+use leasehold_net::{Addresses, LimitedStream, ResponseSize, TlsOptions, TlsVerify, tcp, tls};
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
@@ -93,11 +93,11 @@ impl PostgresDriver {
         config
     }
 
-    async fn open(&self, host: &str, port: u16) -> std::io::Result<Stream> {
+    async fn open(&self, host: &str, addresses: Addresses, port: u16) -> std::io::Result<Stream> {
         let socket = if is_socket(host) {
             Either::Right(tcp::connect_unix(&format!("{host}/.s.PGSQL.{port}")).await?)
         } else {
-            Either::Left(tcp::connect(host, port, &self.preferred_address).await?)
+            Either::Left(tcp::connect(addresses, port, &self.preferred_address).await?)
         };
         Ok(LimitedStream::new(socket))
     }
@@ -127,6 +127,7 @@ impl Driver for PostgresDriver {
         &self,
         url: Arc<SqlUrl>,
         host: usize,
+        addresses: Addresses,
         on_notification: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>, SqlError>> {
         Box::pin(async move {
@@ -145,7 +146,7 @@ impl Driver for PostgresDriver {
             )
             .map_err(|cause| driver::connect_error(url, cause))?;
             let config = Self::config(url, password.as_ref().ok());
-            let socket = self.open(host, *port).await;
+            let socket = self.open(host, addresses, *port).await;
             let socket = socket.map_err(|cause| driver::connect_error(url, cause))?;
             let (client, mut connection) = config
                 .connect_raw(socket, tls)

@@ -84,7 +84,8 @@ impl Database {
         patience: Patience,
     ) -> Result<Vec<ReleaseResponse>, SqlError> {
         let attempts = leases.iter().map(|lease| (&lease.name, Some(lease.attempt_id)));
-        let plan = Plan { patience, must_be_durable: |_| false, ..Plan::of(attempts) };
+        let ttl = leases.iter().map(|lease| lease.ttl).min();
+        let plan = Plan { ttl, patience, must_be_durable: |_| false, ..Plan::of(attempts) };
         let release = move |locks: &mut _, at, handoffs: &mut _| {
             rules::release_many(locks, &leases, tombstone_ttl, at, handoffs)
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_ok};
 use futures_util::stream::FuturesUnordered;
 use leasehold_engine::raw::queue::rules;
 use leasehold_engine::raw::runtime::timeout_at;
@@ -23,15 +23,34 @@ use super::request::Request;
 /// the previous response.
 const GRACE_DIVISOR: u32 = 12;
 const MAX_GRACE: Duration = Duration::from_millis(250);
+/// After this long without a connection of its own, a renewal also tries those for requests.
+const FALLBACK_DELAY: Duration = Duration::from_secs(1);
 
 impl Database {
-    /// Extends a batch with one statement per table, which skips locked rows. Each lease that it has not
-    /// extended is then renewed by itself.
-    pub(super) async fn renew(
+    /// A server may still serve the open connections while it accepts no new ones, and a slow one needs
+    /// several response times for each.
+    pub(super) async fn renew_on_either_pool(
         &self,
-        pool: &Arc<Pool>,
+        own: &Arc<Pool>,
         leases: &[LeaseRef],
     ) -> Result<Vec<RenewResponse>> {
+        let env = &self.connector.env;
+        let fall_back_at =
+            if own.has_idle_connection() { BootTime::NEVER } else { env.now() + FALLBACK_DELAY };
+        let mut renewal = Box::pin(self.renew(own, leases));
+        let result = timeout_at(env, fall_back_at, &mut renewal).await;
+        let fallback = || Box::pin(self.renew(&self.requests, leases));
+        match result {
+            Some(Err(_)) if self.requests.has_connection() => fallback().await,
+            None if self.requests.has_connection() => Ok(select_ok([renewal, fallback()]).await?.0),
+            None => renewal.await,
+            Some(result) => result,
+        }
+    }
+
+    /// Extends a batch with one statement per table, which skips locked rows. Each lease that it has not
+    /// extended is then renewed by itself.
+    async fn renew(&self, pool: &Arc<Pool>, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
         if let [lease] = leases {
             return Ok(vec![self.renew_one(pool, lease).await?]);
         }

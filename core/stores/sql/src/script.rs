@@ -37,6 +37,8 @@ pub(super) enum Statement {
     /// Limits how long the later statements wait for a row. It has a text for each [`RowWait`], which may
     /// be empty.
     WaitLimit([String; 3]),
+    /// Depends on the response time, which a new client knows only once it has connected.
+    Deferred(Box<dyn Fn() -> String + Send + Sync>),
 }
 
 impl Script {
@@ -63,6 +65,7 @@ impl Statement {
         match self {
             Self::Text(text) => text.clone(),
             Self::Template { text, arguments, .. } => substitute(text, arguments),
+            Self::Deferred(text) => text(),
             Self::WaitLimit(texts) => texts[wait as usize].clone(),
         }
     }

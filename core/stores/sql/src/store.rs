@@ -21,6 +21,7 @@ use leasehold_engine::{
     BoxFuture, Capabilities, Error, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, LockInfo, Name, Owner, Result,
 };
+use tokio::sync::Semaphore;
 
 use super::SqlUrl;
 use super::channel::is_listening;
@@ -36,6 +37,8 @@ use super::request::{Patience, Request, Urgency};
 
 /// A client deletes unused rows once in this many locks or entries that it requests.
 const SWEEP_INTERVAL: usize = 5000;
+/// The most locks for which new readers or permit holders are in progress.
+const MAX_SHARED_ACQUIRES: usize = 32;
 const LIST_PAGE: usize = 200;
 pub(super) const FAULT_TOLERANCE: FaultTolerance = FaultTolerance::DURABLE;
 
@@ -96,6 +99,7 @@ impl SqlStore {
             db: Database {
                 notifier: Notifier::new(&connector, &requests),
                 merged: Arc::default(),
+                shared_turns: Arc::new(Semaphore::new(MAX_SHARED_ACQUIRES)),
                 connector,
                 requests,
             },
@@ -286,15 +290,7 @@ impl QueueBackend for SqlStore {
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        Box::pin(async move {
-            match self.db.renew(&self.renewals, leases).await {
-                // A server that accepts no new connections may still serve the existing ones.
-                Err(_) if self.db.requests.has_connection() => {
-                    self.db.renew(&self.db.requests, leases).await
-                }
-                result => result,
-            }
-        })
+        Box::pin(self.db.renew_on_either_pool(&self.renewals, leases))
     }
 
     fn release<'a>(

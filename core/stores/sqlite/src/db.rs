@@ -29,10 +29,6 @@ use crate::sys::file::FileId;
 use crate::sys::lock_file::LockFile;
 use crate::sys::{connection, file};
 
-/// How many times to try the `flock` before blocking or deferring to the worker thread. A
-/// transaction takes about 30 µs, which is less than switching to that thread and back.
-const LOCK_SPIN_ATTEMPTS: u32 = 8;
-
 /// A database file and this client's access to it.
 pub(super) struct Db {
     path: PathBuf,
@@ -75,23 +71,8 @@ impl Drop for OpenDb {
     }
 }
 
-/// Whether a transaction may block while the database is locked.
-#[derive(Clone, Copy)]
-pub(super) enum Blocking<'a> {
-    No,
-    /// It may block, but runs only if the callback still returns `true` once the lock is acquired.
-    While(&'a dyn Fn() -> bool),
-}
-
-impl Blocking<'_> {
-    fn is_allowed(self) -> bool {
-        matches!(self, Self::While(_))
-    }
-
-    fn is_cancelled(self) -> bool {
-        matches!(self, Self::While(is_wanted) if !is_wanted())
-    }
-}
+/// Returns whether the caller still awaits a request. It is asked once the database has been locked.
+pub(super) type IsWanted<'a> = &'a dyn Fn() -> bool;
 
 /// All connections of this process, which are closed before a fork.
 static CONNECTIONS: Mutex<Vec<Weak<Mutex<Option<OpenDb>>>>> = Mutex::new(Vec::new());
@@ -174,75 +155,47 @@ impl Db {
 
     /// Runs `operation` in one transaction, with one timestamp.
     ///
-    /// Returns `None`, without any effect, if the database is locked and `wait` is
-    /// [`Blocking::No`], or if the request was cancelled while it waited.
+    /// It blocks while the database is locked, and fails without any effect if it is no longer wanted then.
     pub(super) fn transact<T>(
         &self,
-        wait: Blocking<'_>,
+        is_wanted: IsWanted<'_>,
         operation: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
-    ) -> Result<Option<T>> {
-        let mut writer_lock = match self.writer_lock.try_lock() {
-            Ok(writer_lock) => writer_lock,
-            Err(TryLockError::Poisoned(writer_lock)) => writer_lock.into_inner(),
-            Err(TryLockError::WouldBlock) if wait.is_allowed() => lock(&self.writer_lock),
-            Err(TryLockError::WouldBlock) => return Ok(None),
-        };
-        let Some(file_lock) = self.lock_writer(&mut writer_lock, wait)? else { return Ok(None) };
-        if wait.is_cancelled() {
-            file_lock.unlock();
-            return Ok(None);
-        }
-        let result = self.transact_locked(wait, operation);
-        file_lock.unlock();
-        match result {
-            Ok(value) => Ok(Some(value)),
-            Err(SqlError::Sqlite(cause)) if !wait.is_allowed() && is_busy(&cause) => Ok(None),
-            Err(error) => Err(to_store_error(&self.path, error)),
-        }
+    ) -> Result<T> {
+        let mut writer_lock = lock(&self.writer_lock);
+        let file_lock = self.lock_writer(writer_lock.take())?;
+        let result = is_wanted().then(|| self.transact_locked(operation));
+        writer_lock.insert(file_lock).unlock();
+        result.ok_or_else(Error::no_response)?.map_err(|error| to_store_error(&self.path, error))
     }
 
-    /// Acquires the writer lock, reopening its file if that was deleted. Returns `None` if it is
-    /// held elsewhere and `wait` does not allow blocking.
-    fn lock_writer<'a>(
-        &self,
-        writer_lock: &'a mut Option<LockFile>,
-        wait: Blocking<'_>,
-    ) -> Result<Option<&'a LockFile>> {
+    /// Acquires the writer lock, reopening its file if that was deleted.
+    fn lock_writer(&self, mut open: Option<LockFile>) -> Result<LockFile> {
         loop {
-            let file_lock = match &mut *writer_lock {
+            let file_lock = match open.take() {
                 Some(file_lock) => file_lock,
-                none => {
+                None => {
                     let _fork_blocker = fork::block_fork();
                     let _open = self.lock_unless_closed()?;
-                    none.insert(Location::prepare(&self.path)?.open_lock_file("-flock")?)
+                    Location::prepare(&self.path)?.open_lock_file("-flock")?
                 }
             };
-            let is_locked = spin_then_lock(file_lock, wait.is_allowed()).map_err(|cause| {
+            file_lock.lock().map_err(|cause| {
                 db_error(&self.path, "cannot be used: locking its side file failed")
                     .with_source(cause)
             })?;
-            if !is_locked {
-                return Ok(None);
-            }
             if !file_lock.is_deleted() {
-                break;
+                return Ok(file_lock);
             }
-            *writer_lock = None;
         }
-        Ok(writer_lock.as_ref())
     }
 
     fn transact_locked<T>(
         &self,
-        wait: Blocking<'_>,
         operation: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         let _fork_blocker = fork::block_fork();
         let mut slot = self.lock_unless_closed()?;
-        // SQLite can be busy here only because of a program that does not take the writer lock.
-        let busy_timeout = if wait.is_allowed() { REQUEST_TIMEOUT } else { Duration::ZERO };
-        let open = self.ensure_open(&mut slot, busy_timeout)?;
-        open.connection.busy_timeout(busy_timeout)?;
+        let open = self.ensure_open(&mut slot)?;
         let now = self.env.now();
         if now >= open.sweep_at {
             open.sweep_at = now + Duration::from_nanos(STALE_ROW_RETENTION_NS);
@@ -273,11 +226,7 @@ impl Db {
 
     /// Returns the connection. It is opened on first use, and reopened if the database, its WAL
     /// index or its boot file was deleted or replaced.
-    fn ensure_open<'a>(
-        &self,
-        slot: &'a mut Option<OpenDb>,
-        busy_timeout: Duration,
-    ) -> Result<&'a mut OpenDb, SqlError> {
+    fn ensure_open<'a>(&self, slot: &'a mut Option<OpenDb>) -> Result<&'a mut OpenDb, SqlError> {
         if let Some(open) = slot.as_ref() {
             let warning = if file::id(&self.path).ok() != Some(open.file_id) {
                 Some("the database was replaced; reopening")
@@ -297,14 +246,14 @@ impl Db {
         match slot {
             Some(open) => Ok(open),
             none => {
-                let open = none.insert(self.connect(busy_timeout)?);
+                let open = none.insert(self.connect()?);
                 self.was_open.store(true, Ordering::Release);
                 Ok(open)
             }
         }
     }
 
-    fn connect(&self, busy_timeout: Duration) -> Result<OpenDb, SqlError> {
+    fn connect(&self) -> Result<OpenDb, SqlError> {
         let location = Location::prepare(&self.path)?;
         location.check_sqlite_files()?;
         let (file_id, is_empty) = create_if_missing(&location.file("")).map_err(|cause| {
@@ -330,7 +279,8 @@ impl Db {
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let (directory, connection) = connection::open(&location.directory, &location.name, flags)?;
-        connection.busy_timeout(busy_timeout)?;
+        // SQLite can be busy only because of a program that does not take the writer lock.
+        connection.busy_timeout(REQUEST_TIMEOUT)?;
         configure(&connection)?;
         // Check this first, because changing the journal mode modifies the file.
         check_application(&connection, &self.path)?;
@@ -402,16 +352,6 @@ fn in_transaction<T>(
     result
 }
 
-fn spin_then_lock(file_lock: &LockFile, wait: bool) -> std::io::Result<bool> {
-    for _ in 0..LOCK_SPIN_ATTEMPTS {
-        if file_lock.try_lock()? {
-            return Ok(true);
-        }
-        std::thread::yield_now();
-    }
-    if wait { file_lock.lock().map(|()| true) } else { Ok(false) }
-}
-
 /// Closes every connection of the process before a fork. No transaction is running, because each
 /// one calls [`fork::block_fork`].
 fn close_all() {
@@ -432,11 +372,6 @@ fn close_matching(predicate: impl Fn(&OpenDb) -> bool) {
             let _ = open.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
         }
     }
-}
-
-fn is_busy(cause: &rusqlite::Error) -> bool {
-    use rusqlite::ErrorCode as Code;
-    matches!(cause.sqlite_error_code(), Some(Code::DatabaseBusy | Code::DatabaseLocked))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

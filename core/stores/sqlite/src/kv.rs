@@ -12,7 +12,7 @@ use leasehold_engine::{BoxFuture, Name, Result};
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use super::columns::{from_sql_time, to_sql_time};
-use super::db::Blocking;
+use super::db::IsWanted;
 use super::store::{Inner, SqliteStore};
 use super::table::SqlError;
 
@@ -118,23 +118,23 @@ fn version_of(entry: Option<&KvEntry>) -> u64 {
 }
 
 impl Inner {
-    /// Runs `body` in one transaction. Returns `None` if it would block or was cancelled.
+    /// Runs `body` in one transaction.
     fn transact_kv<T>(
         &self,
-        wait: Blocking<'_>,
+        is_wanted: IsWanted<'_>,
         body: impl Fn(&KvTransaction<'_>, Timestamp) -> Sql<T>,
-    ) -> Result<Option<T>> {
-        self.db.transact(wait, |txn, at| body(&KvTransaction(txn.0), at))
+    ) -> Result<T> {
+        self.db.transact(is_wanted, |txn, at| body(&KvTransaction(txn.0), at))
     }
 
     fn try_set(
         &self,
-        wait: Blocking<'_>,
+        is_wanted: IsWanted<'_>,
         (name, version): (&Name, u64),
         value: &[u8],
         ttl: Option<Duration>,
-    ) -> Result<Option<(bool, Option<KvEntry>)>> {
-        let result = self.transact_kv(wait, |txn, at| {
+    ) -> Result<(bool, Option<KvEntry>)> {
+        let (written, found, channels) = self.transact_kv(is_wanted, |txn, at| {
             txn.sweep(at.now)?;
             let found = txn.get(name, at.now)?;
             if version_of(found.as_ref()) != version {
@@ -143,7 +143,6 @@ impl Inner {
             let channels = txn.set(name, value, ttl, at)?;
             Ok((true, txn.get(name, at.now)?, channels))
         })?;
-        let Some((written, found, channels)) = result else { return Ok(None) };
         for channel in channels {
             if self.notifier.is_own(channel) {
                 if let Some(listener) = self.listener.get().and_then(Weak::upgrade) {
@@ -153,7 +152,7 @@ impl Inner {
                 self.notifier.notify_kv_change(channel, name);
             }
         }
-        Ok(Some((written, found)))
+        Ok((written, found))
     }
 }
 
@@ -163,8 +162,8 @@ impl KvStore for SqliteStore {
             return Box::pin(std::future::ready(Ok(None)));
         }
         let name = name.clone();
-        Box::pin(self.request(move |inner: &Arc<Inner>, wait| {
-            inner.transact_kv(wait, |txn, at| txn.get(&name, at.now))
+        Box::pin(self.request(move |inner: &Arc<Inner>, is_wanted| {
+            inner.transact_kv(is_wanted, |txn, at| txn.get(&name, at.now))
         }))
     }
 
@@ -173,8 +172,8 @@ impl KvStore for SqliteStore {
             return Box::pin(std::future::ready(Ok(Vec::new())));
         }
         let prefix = prefix.to_owned();
-        Box::pin(self.request(move |inner: &Arc<Inner>, wait| {
-            inner.transact_kv(wait, |txn, at| txn.list(&prefix, at.now))
+        Box::pin(self.request(move |inner: &Arc<Inner>, is_wanted| {
+            inner.transact_kv(is_wanted, |txn, at| txn.list(&prefix, at.now))
         }))
     }
 
@@ -189,8 +188,8 @@ impl KvStore for SqliteStore {
             KvEntry::validate(name, value)?;
             let name = name.clone();
             let value = value.to_vec();
-            self.request(move |inner: &Arc<Inner>, wait| {
-                inner.try_set(wait, (&name, version), &value, ttl)
+            self.request(move |inner: &Arc<Inner>, is_wanted| {
+                inner.try_set(is_wanted, (&name, version), &value, ttl)
             })
             .await
         })
@@ -209,14 +208,14 @@ impl KvStore for SqliteStore {
                     WatchResponse::Unchanged { remaining_ttl: Some(MISSING_FILE_POLL_INTERVAL) };
                 return Ok(if version == 0 { unchanged } else { WatchResponse::Changed(None) });
             }
-            // Without a listener, the version is checked but no watch is registered.
-            let channel = match self.inner.listener.get() {
-                Some(listener) => Some(self.inner.ensure_channel(listener)?),
-                None => None,
-            };
             let name = name.clone();
-            self.request(move |inner: &Arc<Inner>, wait| {
-                inner.transact_kv(wait, |txn, at| {
+            self.request(move |inner: &Arc<Inner>, is_wanted| {
+                // Without a listener, the version is checked but no watch is registered.
+                let channel = match inner.listener.get() {
+                    Some(listener) => Some(inner.ensure_channel(listener)?),
+                    None => None,
+                };
+                inner.transact_kv(is_wanted, |txn, at| {
                     let found = txn.get(&name, at.now)?;
                     if version_of(found.as_ref()) != version {
                         return Ok(WatchResponse::Changed(found));

@@ -1,11 +1,7 @@
 //! Implements [`QueueBackend`] with one transaction per request.
-//!
-//! A request runs on the calling thread if the database is unlocked and no earlier request is waiting,
-//! and otherwise on the worker thread. Renewals always run on the worker, because the watchdog must
-//! never block.
 
 use std::path::Path;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use leasehold_engine::raw::queue::rules::{HandOff, LockTable, Transaction};
@@ -13,6 +9,7 @@ use leasehold_engine::raw::queue::{
     AcquireResponse, BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse, QueueBackend,
     rules,
 };
+use leasehold_engine::raw::sys::{lock, thread};
 use leasehold_engine::raw::{
     AcquireRequest, BatchMode, BootTime, Env, InspectQuery, KvStore, LeaseRef, MAX_LISTED,
     ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, Timestamp, TransferRequest,
@@ -24,7 +21,7 @@ use leasehold_engine::{
 };
 use tokio::sync::oneshot;
 
-use super::db::{Blocking, Db};
+use super::db::{Db, IsWanted};
 use super::notify::{Notifier, SendResult};
 use super::table::{SqlError, SqliteTransaction};
 use super::worker::Worker;
@@ -33,14 +30,13 @@ use super::worker::Worker;
 pub struct SqliteStore {
     pub(super) inner: Arc<Inner>,
     capabilities: Capabilities,
-    /// Each request that was deferred to the worker holds a clone until it has run.
-    deferred: Arc<()>,
 }
 
 pub(super) struct Inner {
     pub(super) db: Arc<Db>,
     pub(super) notifier: Notifier,
     worker: Worker,
+    last_response_at: Mutex<BootTime>,
     pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
 }
 
@@ -56,9 +52,10 @@ impl SqliteStore {
             db: Db::new(path, env.clone()),
             notifier: Notifier::new(path, env.clone()),
             worker: Worker::default(),
+            last_response_at: Mutex::default(),
             listener: OnceLock::new(),
         };
-        Ok(Self { inner: Arc::new(inner), capabilities, deferred: Arc::default() })
+        Ok(Self { inner: Arc::new(inner), capabilities })
     }
 
     /// Returns the database's path.
@@ -78,58 +75,29 @@ impl SqliteStore {
         + Send
         + 'static,
     ) -> Result<T> {
-        self.request(move |inner, wait| Inner::transact(inner, wait, &operation)).await
+        self.request(move |inner, is_wanted| Inner::transact(inner, is_wanted, &operation)).await
     }
 
-    /// Tries `job` on this thread without blocking, and moves it to the worker if it would block.
+    /// Runs `job` on the worker.
     pub(super) async fn request<T: Send + 'static>(
         &self,
-        job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
-    ) -> Result<T> {
-        // Overtaking a deferred request would put this client's waiters out of order.
-        if Arc::strong_count(&self.deferred) == 1
-            && let Some(value) = job(&self.inner, Blocking::No)?
-        {
-            return Ok(value);
-        }
-        let deferred = Arc::clone(&self.deferred);
-        let job = move |inner: &Arc<Inner>, wait: Blocking<'_>| {
-            let _deferred = deferred;
-            job(inner, wait)
-        };
-        self.request_on_worker(job, None).await
-    }
-
-    /// Runs `job` on the worker. If the database was deleted and `if_deleted` is set, returns that
-    /// value instead.
-    async fn request_on_worker<T: Send + 'static>(
-        &self,
-        job: impl FnOnce(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
-        if_deleted: Option<T>,
+        job: impl FnOnce(&Arc<Inner>, IsWanted<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let (send, receive) = oneshot::channel();
         let inner = Arc::downgrade(&self.inner);
         self.inner.worker.submit(move || {
             // A request that is cancelled while it waits for the worker or the lock must not run.
             let is_wanted = || !send.is_closed();
-            if !is_wanted() {
-                return;
+            let Some(inner) = inner.upgrade().filter(|_| is_wanted()) else { return };
+            let env = &inner.db.env;
+            let started = env.now();
+            let result = job(&inner, &is_wanted);
+            if result.is_ok() {
+                env.record_response(started);
+                *lock(&inner.last_response_at) = env.now();
             }
-            let Some(inner) = inner.upgrade() else { return };
-            if let Some(if_deleted) = if_deleted
-                && inner.db.was_deleted()
-            {
-                let _ = send.send(Ok(if_deleted));
-                return;
-            }
-            let result = job(&inner, Blocking::While(&is_wanted)).and_then(|value| {
-                value.ok_or_else(|| {
-                    Error::new(
-                        ErrorKind::Internal,
-                        "the SQLite transaction was cancelled before it ran",
-                    )
-                })
-            });
+            // The caller may drop the store next, and expect its files to be closed.
+            drop(inner);
             let _ = send.send(result);
         })?;
         receive.await.unwrap_or_else(|_| {
@@ -139,25 +107,23 @@ impl SqliteStore {
 }
 
 impl Inner {
-    /// Runs one transaction, and delivers its hand-offs after the commit. Returns `None` if it
-    /// would block or was cancelled.
+    /// Runs one transaction, and delivers its hand-offs after the commit.
     fn transact<T>(
         this: &Arc<Self>,
-        wait: Blocking<'_>,
+        is_wanted: IsWanted<'_>,
         operation: impl Fn(
             &mut SqliteTransaction<'_>,
             Timestamp,
             &mut Vec<HandOff>,
         ) -> Result<T, SqlError>,
-    ) -> Result<Option<T>> {
-        let result = this.db.transact(wait, |txn, at| {
+    ) -> Result<T> {
+        let (value, hand_offs) = this.db.transact(is_wanted, |txn, at| {
             let mut hand_offs = Vec::new();
             let txn = &mut SqliteTransaction(txn.0, Some(&this.notifier));
             operation(txn, at, &mut hand_offs).map(|value| (value, hand_offs))
         })?;
-        let Some((value, hand_offs)) = result else { return Ok(None) };
         Self::deliver(this, &hand_offs);
-        Ok(Some(value))
+        Ok(value)
     }
 
     /// Notifies the waiters that were granted a lock. If a waiter's process has exited, its
@@ -178,7 +144,7 @@ impl Inner {
         }
         let inner = Arc::clone(this);
         let queued = this.worker.submit(move || {
-            let result = Self::transact(&inner, Blocking::While(&|| true), |txn, at, hand_offs| {
+            let result = Self::transact(&inner, &|| true, |txn, at, hand_offs| {
                 for lease in &dead {
                     // The waiter may have confirmed the lease through a request in the meantime.
                     let record = txn.rows(&lease.name).lease(&lease.attempt_id)?;
@@ -218,7 +184,7 @@ impl Inner {
     pub(super) fn ensure_channel(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
         if !self.notifier.is_bound() {
             // Open the database first, because its errors are more informative than the socket's.
-            self.db.transact(Blocking::No, |_, _| Ok(()))?;
+            self.db.transact(&|| true, |_, _| Ok(()))?;
         }
         self.notifier.channel(listener)
     }
@@ -246,12 +212,13 @@ impl QueueBackend for SqliteStore {
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(async move {
             self.capabilities.ensure_supported(requests)?;
-            let channel = self.inner.channel(requests)?;
             let requests = requests.to_vec();
-            let db = Arc::clone(&self.inner.db);
-            self.transact(move |txn, at, hand_offs| {
-                db.check_not_planted()?;
-                rules::acquire_many(txn, &requests, mode, channel, at, hand_offs)
+            self.request(move |inner, is_wanted| {
+                let channel = inner.channel(&requests)?;
+                Inner::transact(inner, is_wanted, |txn, at, hand_offs| {
+                    inner.db.check_not_planted()?;
+                    rules::acquire_many(txn, &requests, mode, channel, at, hand_offs)
+                })
             })
             .await
         })
@@ -262,13 +229,15 @@ impl QueueBackend for SqliteStore {
         heartbeats: &'a [Heartbeat],
     ) -> BoxFuture<'a, Result<Vec<Result<HeartbeatResponse>>>> {
         Box::pin(async move {
-            if let Some(listener) = self.inner.listener.get() {
-                // The socket may have been deleted.
-                self.inner.ensure_channel(listener)?;
-            }
             let heartbeats = heartbeats.to_vec();
-            self.transact(move |txn, at, hand_offs| {
-                rules::heartbeat_many(txn, &heartbeats, at, hand_offs)
+            self.request(move |inner, is_wanted| {
+                if let Some(listener) = inner.listener.get() {
+                    // The socket may have been deleted.
+                    inner.ensure_channel(listener)?;
+                }
+                Inner::transact(inner, is_wanted, |txn, at, hand_offs| {
+                    rules::heartbeat_many(txn, &heartbeats, at, hand_offs)
+                })
             })
             .await
         })
@@ -279,12 +248,13 @@ impl QueueBackend for SqliteStore {
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        let if_deleted = vec![RenewResponse::Lost(LostReason::Expired); leases.len()];
         let leases = leases.to_vec();
-        let renew = move |inner: &Arc<Inner>, wait: Blocking<'_>| {
-            Inner::transact(inner, wait, |txn, at, _| rules::renew_many(txn, &leases, at))
-        };
-        Box::pin(self.request_on_worker(renew, Some(if_deleted)))
+        Box::pin(self.request(move |inner, is_wanted| {
+            if inner.db.was_deleted() {
+                return Ok(vec![RenewResponse::Lost(LostReason::Expired); leases.len()]);
+            }
+            Inner::transact(inner, is_wanted, |txn, at, _| rules::renew_many(txn, &leases, at))
+        }))
     }
 
     fn release<'a>(
@@ -292,12 +262,14 @@ impl QueueBackend for SqliteStore {
         leases: &'a [LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        if self.inner.db.was_deleted() {
-            return Box::pin(std::future::ready(Ok(vec![ReleaseResponse::NotHeld; leases.len()])));
-        }
         let leases = leases.to_vec();
-        Box::pin(self.transact(move |txn, at, hand_offs| {
-            rules::release_many(txn, &leases, tombstone_ttl, at, hand_offs)
+        Box::pin(self.request(move |inner, is_wanted| {
+            if inner.db.was_deleted() {
+                return Ok(vec![ReleaseResponse::NotHeld; leases.len()]);
+            }
+            Inner::transact(inner, is_wanted, |txn, at, hand_offs| {
+                rules::release_many(txn, &leases, tombstone_ttl, at, hand_offs)
+            })
         }))
     }
 
@@ -382,6 +354,26 @@ impl QueueBackend for SqliteStore {
         self.inner.notifier.close();
     }
 
+    /// It needs a thread of its own, because the worker may be waiting for another process.
+    fn close_async(&self) -> BoxFuture<'_, ()> {
+        let db = Arc::clone(&self.inner.db);
+        let (sender, closed) = oneshot::channel();
+        let close = move || {
+            db.close();
+            let _ = sender.send(());
+        };
+        Box::pin(async move {
+            if thread("leasehold-sqlite", close).is_ok() {
+                let _ = closed.await;
+            }
+            self.close();
+        })
+    }
+
+    fn last_response_at(&self) -> BootTime {
+        *lock(&self.inner.last_response_at)
+    }
+
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(self.transact(|_, _, _| Ok(())))
     }
@@ -401,32 +393,16 @@ fn snapshot(txn: &SqliteTransaction<'_>, name: &Name, at: Timestamp) -> Result<L
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-    use std::sync::mpsc;
-
-    use futures_util::FutureExt;
-
-    use super::*;
     use leasehold_engine::block_on;
 
+    use super::*;
+
     #[test]
-    fn request_does_not_overtake_a_deferred_request() {
+    fn request_runs_on_the_worker() {
         let temp = tempfile::tempdir().unwrap();
         let env = leasehold_engine::raw::default_env().unwrap();
         let store = SqliteStore::open(&temp.path().join("locks.db"), &env).unwrap();
-        let (resume, paused) = mpsc::channel();
-        store.inner.worker.submit(move || paused.recv().unwrap_or_default()).unwrap();
-
-        // The first request finds the database locked, and the second finds it unlocked.
-        let first = store.request(|_, wait| Ok(matches!(wait, Blocking::While(_)).then_some(())));
-        let mut first = pin!(first);
-        let mut second = store.ping();
-        assert!(first.as_mut().now_or_never().is_none());
-        assert!(second.as_mut().now_or_never().is_none(), "the second request ran first");
-
-        resume.send(()).unwrap();
-        block_on(first).unwrap();
-        block_on(second).unwrap();
-        assert!(store.ping().now_or_never().is_some(), "requests are still deferred");
+        let thread = block_on(store.request(|_, _| Ok(std::thread::current()))).unwrap();
+        assert_eq!(thread.name(), Some("leasehold-sqlite"));
     }
 }

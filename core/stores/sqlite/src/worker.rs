@@ -1,7 +1,7 @@
-//! The thread on which requests block while the database is locked.
+//! The thread on which all requests of one store run.
 //!
-//! Async tasks and the watchdog must not block in `flock`, because a paused process can hold it
-//! indefinitely.
+//! A disk can stall, and a paused process can hold the `flock` indefinitely. That must stop neither the
+//! caller's event loop, nor the threads that all stores share.
 
 use std::sync::{Mutex, PoisonError, mpsc};
 

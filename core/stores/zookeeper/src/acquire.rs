@@ -45,7 +45,7 @@ impl ZooKeeperStore {
     /// Acquires a lock without waiting.
     pub(super) async fn try_acquire_one(&self, request: &AcquireRequest) -> Result<TryAcquire> {
         let result = async {
-            let position = self.position(request).await?;
+            let position = self.admission.run(&self.env, Box::pin(self.position(request))).await?;
             if position.waiters_ahead().is_none() {
                 return Ok(TryAcquire::Granted(self.grant(request, &position).await?));
             }

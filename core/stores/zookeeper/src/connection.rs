@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, select, select_ok};
 use leasehold_engine::raw::Env;
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::runtime::{excused, timeout_at, within_limit};
 use leasehold_engine::raw::sys::fork;
 use leasehold_engine::{Error, ErrorKind, Result};
+use leasehold_net::Resolver;
 use zookeeper_client as zk;
 
 use super::ZooKeeperUrl;
@@ -38,9 +39,10 @@ pub(super) struct Connection {
 impl Connection {
     /// Creates a session. The servers may grant another timeout than the requested one.
     pub(super) async fn open(url: Arc<ZooKeeperUrl>, env: Env, timeout: Duration) -> Result<Self> {
+        let lookup_time = slow_lookup_time(&url, &env).await;
         let mut connector = zk::Client::connector()
             .with_session_timeout(timeout)
-            .with_connection_timeout(url.connection_timeout)
+            .with_connection_timeout(url.connection_timeout + lookup_time.unwrap_or_default())
             .with_fail_eagerly();
         if let Some(login) = &url.credentials {
             let identity = format!("{}:{}", login.user, login.password().await?);
@@ -66,7 +68,9 @@ impl Connection {
             let _scope = spawns_core::enter(&spawner);
             connect.as_mut().poll(context)
         });
-        Ok(Self { client: connect_or_probe(&url, &env, client).await?, url, env })
+        let client = connect_or_probe(&url, &env, client);
+        let client = if lookup_time.is_some() { excused(&env, client).await } else { client.await };
+        Ok(Self { client: client?, url, env })
     }
 
     /// Waits for the response to a request.
@@ -91,7 +95,17 @@ impl Connection {
     /// Like [`call`](Self::call), but leaves the crate's errors to the caller. The timeout is needed
     /// because the crate holds requests back while it reconnects.
     pub(super) async fn response<T>(&self, request: impl Future<Output = T>) -> Result<T> {
-        let response = timeout_at(&self.env, self.env.now() + REQUEST_TIMEOUT, request).await;
+        let sent = self.env.now();
+        let response = self.within_limit(request).await?;
+        if self.client.state() == zk::SessionState::SyncConnected {
+            self.env.record_response(sent);
+        }
+        Ok(response)
+    }
+
+    /// Waits for `event` for as long as a response may take.
+    pub(super) async fn within_limit<T>(&self, event: impl Future<Output = T>) -> Result<T> {
+        let response = within_limit(&self.env, REQUEST_TIMEOUT, event).await;
         response.ok_or_else(|| unavailable(&self.url, "did not respond"))
     }
 
@@ -132,6 +146,18 @@ impl Connection {
     pub(super) fn root(&self) -> &str {
         if self.url.path.is_empty() { "/" } else { &self.url.path }
     }
+}
+
+/// Returns how long the quickest lookup of a server's name takes, if that is a large part of the time
+/// for a connection. The crate does its own lookups, within that time.
+async fn slow_lookup_time(url: &ZooKeeperUrl, env: &Env) -> Option<Duration> {
+    let resolver = Resolver::new(env);
+    let hosts = url.endpoints.iter().filter_map(|endpoint| endpoint.rsplit_once(':'));
+    let lookups =
+        hosts.map(|(host, _)| Box::pin(resolver.resolve(host.trim_matches(['[', ']']), false)));
+    let started = env.now();
+    within_limit(env, REQUEST_TIMEOUT, select_ok(lookups)).await?.ok()?;
+    Some(env.now().since(started)).filter(|time| *time > url.connection_timeout / 2)
 }
 
 /// Waits for `connect`. If that is slow or fails, it also finds out whether the URL leads to ZooKeeper.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use leasehold_engine::raw::limits::{DEFAULT_TTL, REQUEST_TIMEOUT, lock_delay};
-use leasehold_engine::raw::runtime::{run_unless, timeout_at};
+use leasehold_engine::raw::runtime::{run_unless, timeout_at, within_limit};
 use leasehold_engine::raw::session::spawn_shared;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env, LeaseRef};
@@ -48,7 +48,9 @@ impl Session {
     pub(super) async fn refresh(&self, until: BootTime) -> Result<bool> {
         let Some(connection) = self.connection() else { return Ok(false) };
         let refresh = async {
-            connection.response(self.heartbeat.await_report(until.before(self.timeout()))).await?;
+            connection
+                .within_limit(self.heartbeat.await_report(until.before(self.timeout())))
+                .await?;
             let reported_at = self.heartbeat.reported_at();
             connection.barrier().await.map(|()| self.confirm(reported_at))
         };
@@ -136,7 +138,7 @@ impl ZooKeeperStore {
     pub(super) async fn session_for(&self, ttl: Duration) -> Result<Arc<Session>> {
         let open = |timeout| spawn_shared(self.open_session(timeout), |task| self.env.spawn(task));
         let session = self.sessions.get_or_open(timeout_seconds(ttl), open)?;
-        let session = timeout_at(&self.env, self.env.now() + REQUEST_TIMEOUT, session).await;
+        let session = within_limit(&self.env, REQUEST_TIMEOUT, session).await;
         session.ok_or_else(|| unavailable(&self.url, "did not respond"))?
     }
 

@@ -3,11 +3,11 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::{join_all, try_join_all};
-use leasehold_engine::raw::session::{Attempts, try_each};
+use leasehold_engine::raw::session::{Admission, Attempts, try_each};
 use leasehold_engine::raw::{
-    AcquireRequest, Availability, BatchMode, Env, Grant, InspectQuery, KvStore, LeaseRef, Listing,
-    ReleaseResponse, RenewResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
-    WaitForGraph, isolate_failures,
+    AcquireRequest, Availability, BatchMode, BootTime, Env, Grant, InspectQuery, KvStore, LeaseRef,
+    Listing, ReleaseResponse, RenewResponse, Store, StoreListener, TransferRequest, TryAcquire,
+    Wait, WaitForGraph, isolate_failures,
 };
 use leasehold_engine::{
     BoxFuture, Capabilities, Error, ErrorKind, Finding, ForceReleaseOptions, ForceReleaseResult,
@@ -29,6 +29,7 @@ pub(crate) struct ZooKeeperStore {
     pub(super) attempts: Arc<Attempts<Attempt>>,
     pub(super) kv: KvState,
     pub(super) sweeper: Sweeper,
+    pub(super) admission: Admission,
     pub(super) listing: Listing,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
     pub(super) availability: Availability,
@@ -58,6 +59,7 @@ impl ZooKeeperStore {
             attempts: Arc::default(),
             kv: KvState::default(),
             sweeper: Sweeper::new(Weak::clone(store)),
+            admission: Admission::default(),
             listing: Listing::default(),
             listener: OnceLock::new(),
             availability: Availability::new(env.clone()),
@@ -150,6 +152,10 @@ impl Store for ZooKeeperStore {
 
     fn availability(&self) -> &Availability {
         &self.availability
+    }
+
+    fn last_response_at(&self) -> BootTime {
+        self.admission.last_response_at()
     }
 
     /// Needs a quorum, and permission to read the URL's path.

@@ -21,7 +21,8 @@ impl ZooKeeperStore {
     ) -> Result<Grant> {
         self.capabilities.ensure_supported(from_ref(request))?;
         let result = async {
-            let mut position = self.availability.observe(self.enqueue(request, wait)).await?;
+            let enqueue = Box::pin(self.availability.observe(self.enqueue(request, wait)));
+            let mut position = self.admission.run(&self.env, enqueue).await?;
             while position.waiters_ahead().is_some() {
                 let _ = wait.queued.set(());
                 self.await_change(request, position).await?;

@@ -65,21 +65,17 @@ fn expired_grant_causes_no_false_deadlock() {
         client.lock("own").ttl(millis(200)).owner(client.new_owner().expect("owner is created"));
     store.next_delay_ms.store(250, Ordering::Relaxed);
     store.fail_releases.store(true, Ordering::Relaxed);
+    store.fail_renewals.store(true, Ordering::Relaxed);
     let lease = runtime.run(lock.acquire()).expect("granted after the expiry");
     assert!(lease.is_held());
 }
 
-/// Callers that retry on a timeout must not get another error because the machine paused briefly.
+/// The lock was free, so it must not be reported as busy.
 #[test]
-fn expired_grant_after_wait_expires_is_timeout() {
+fn expired_grant_after_wait_expires_is_an_outage() {
     let (runtime, store, client, _) = faulty_client();
-    store.next_delay_ms.store(250, Ordering::Relaxed);
+    store.next_delay_ms.store(2000, Ordering::Relaxed);
     let lock = client.lock("own").ttl(millis(200)).wait(millis(300));
-    let mut attempt = Box::pin(lock.acquire());
-    assert!(runtime.poll_once(attempt.as_mut()).is_pending());
-    runtime.advance(millis(400));
-    let error = runtime.run(attempt).expect_err("lease and wait have both expired");
-    assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
-    runtime.settle();
-    assert!(!has_holder(&runtime, &store, "own"), "the expired grant should be released");
+    let error = runtime.run(lock.acquire()).expect_err("lease and wait have both expired");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
 }

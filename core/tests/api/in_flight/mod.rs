@@ -26,6 +26,8 @@ struct Faults {
     renewals: AtomicUsize,
     /// Acquires and renewals are executed, but their responses never arrive.
     drop_responses: AtomicBool,
+    /// Renewals fail with a transient error.
+    fail_renewals: AtomicBool,
     /// Releases fail with a transient error.
     fail_releases: AtomicBool,
     /// Releases are not executed and never complete.
@@ -73,6 +75,9 @@ impl Hooks for Faults {
                 self.env.sleep_until(self.env.now() + millis(delay)).await;
                 response
             }),
+            Request::Renew(_) if is_set(&self.fail_renewals) => {
+                fail(ErrorKind::StoreUnavailable, "the network is down")
+            }
             Request::Renew(leases) => {
                 self.renewals.fetch_add(leases.len(), Ordering::Relaxed);
                 Box::pin(async move { respond(send().await).await })
@@ -102,6 +107,7 @@ fn faulty_client() -> (VirtualRuntime, Arc<FaultyStore>, Client, Arc<Runtime>) {
     let faults = Faults {
         renewals: AtomicUsize::new(0),
         drop_responses: AtomicBool::new(false),
+        fail_renewals: AtomicBool::new(false),
         fail_releases: AtomicBool::new(false),
         hang_releases: AtomicBool::new(false),
         reject_acquires: AtomicBool::new(false),

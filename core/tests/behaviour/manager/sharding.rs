@@ -151,7 +151,11 @@ async fn silent_shard_does_not_make_a_lock_look_busy(fixture: &Fixture<'_>) {
     let silent = format!("redis://{}", listener.local_addr().expect("an address"));
     let manager = open(config([("a", fixture.target.sibling_url("a")), ("b", silent)]));
     let lock = manager.lock(&name_on(&manager, "a")).expect("a lock");
-    assert_error(lock.wait(Duration::from_millis(500)).await, ErrorKind::StoreUnavailable, "");
+    assert_error(
+        lock.wait(Duration::from_millis(500)).await,
+        ErrorKind::StoreFailed,
+        "never responded",
+    );
 }
 
 async fn list_is_changed_offline(fixture: &Fixture<'_>) {

@@ -2,18 +2,21 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use leasehold::{Lease, block_on};
 use leasehold_testkit::cases;
 use leasehold_testkit::server::AwsServer;
 
-use super::{Case, forward, serve};
-use crate::support::{acquire, connect, eventually};
+use super::{Case, forward, response, serve};
+use crate::support::{TTL, acquire, connect, eventually};
 
-pub(super) const CASES: &[Case] =
-    cases![stuck_record_costs_no_other_lease, burst_of_acquires_repeats_no_request];
+pub(super) const CASES: &[Case] = cases![
+    stuck_record_costs_no_other_lease,
+    burst_of_acquires_repeats_no_request,
+    retry_waits_as_long_as_the_server_asks,
+];
 
 fn stuck_record_costs_no_other_lease(server: &AwsServer) {
     const TTL: Duration = Duration::from_secs(15);
@@ -68,4 +71,18 @@ fn burst_of_acquires_repeats_no_request(server: &AwsServer) {
     })));
     assert_eq!(leases.iter().flatten().count(), LOCKS);
     assert_eq!(requests.load(Ordering::Relaxed), 2 * LOCKS);
+}
+
+fn retry_waits_as_long_as_the_server_asks(server: &AwsServer) {
+    let address = server.address();
+    let has_throttled = AtomicBool::new(false);
+    let proxy = serve(move |request| {
+        if request.contains("/patient") && !has_throttled.swap(true, Ordering::Relaxed) {
+            return response("503 Slow Down\r\nretry-after: 3", "");
+        }
+        forward(address, request)
+    });
+    let start = Instant::now();
+    let _lease = acquire(&connect(&server.url_at(&proxy.to_string())), "patient", TTL);
+    assert!(start.elapsed() >= Duration::from_secs(3));
 }

@@ -3,6 +3,7 @@
 mod blocked;
 mod connecting;
 mod costs;
+mod crowd;
 mod delays;
 mod deposed;
 mod doctor;
@@ -43,6 +44,9 @@ pub(crate) fn tests() -> Vec<Test> {
         if kind == SqlKind::Postgres {
             cases.extend(search_path::CASES.iter().chain(libpq::CASES));
             tests.extend(pooler::tests(&server));
+            let own = Shared::new(kind.name(), move || SqlServer::start(kind));
+            tests
+                .extend(suite::tests(Tier::Soak, kind.name(), crowd::CASES, move |it| own.run(it)));
         }
         tests.extend(suite::tests(Tier::Rest, kind.name(), &cases, move |case| server.run(case)));
     }

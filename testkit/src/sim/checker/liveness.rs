@@ -223,7 +223,8 @@ impl Checker {
         None
     }
 
-    /// O5: a call returns by its timeout.
+    /// O5: a call returns by its timeout, unless it awaits its first response. That takes a few round
+    /// trips after the last fault.
     fn check_overdue_calls(&self, state: &State, now: u64) -> Option<String> {
         state.active_ops().filter(|(_, op)| op.is_waiting()).find_map(|(id, op)| {
             // A multi-lock first releases the locks that it has acquired, even if its timeout
@@ -231,7 +232,9 @@ impl Checker {
             let slack = TIMEOUT_SLACK + if op.is_multi_lock() { SECOND } else { 0 };
             let due = op.started_local + op.request.timeout? + slack;
             let local_now = self.scheduler.local_now(op.process.node).as_nanos();
-            (local_now > due && now > state.paused_until[op.process.node] + slack).then(|| {
+            let recovered = state.impaired_until(op) + RECOVERY_TIME;
+            let answered_by = op.started.max(recovered) + 20 * self.latency + slack;
+            (local_now > due && now > answered_by).then(|| {
                 format!(
                     "O5: op{id} has not returned {} ms after its timeout",
                     (local_now - due) / MS

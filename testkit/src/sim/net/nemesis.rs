@@ -69,6 +69,11 @@ impl Network {
                     ids.into_iter().for_each(|id| net.serve(id));
                 });
             }
+            Fault::SlowServer => {
+                let delay = self.random.below(2000 * MS);
+                state.slowdown = (until + duration, delay);
+                self.checker.on_disruption(until + duration + delay);
+            }
             Fault::ClockStepForward | Fault::ClockStepBack => self.step_clock(&mut state, fault),
             Fault::ReadOnly | Fault::OutOfMemory => {
                 state.server.engine.write_rejection = Some(match fault {
@@ -172,6 +177,7 @@ impl Network {
         let now = self.scheduler.now();
         let mut state = self.state();
         state.faults_stopped = true;
+        state.slowdown = (0, 0);
         state.server_up = true;
         state.server_paused_until = 0;
         state.server.engine.write_rejection = None;

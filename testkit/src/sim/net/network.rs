@@ -33,6 +33,8 @@ pub(super) struct State {
     pub(super) server: Server,
     pub(super) server_up: bool,
     pub(super) server_paused_until: u64,
+    /// Until when each request is delayed, and by how much.
+    pub(super) slowdown: (u64, u64),
     /// The server's wall clock, in nanoseconds since the Unix epoch.
     pub(super) server_clock: DriftingClock,
     pub(super) connections: BTreeMap<u64, Connection>,
@@ -92,6 +94,7 @@ impl Network {
             server,
             server_up: true,
             server_paused_until: 0,
+            slowdown: (0, 0),
             server_clock: DriftingClock { start, ppb },
             connections: BTreeMap::new(),
             partitioned_until: vec![0; nodes],
@@ -126,6 +129,10 @@ impl Network {
     pub(super) fn arrival_time(&self, phase: impl FnOnce() -> Phase) -> u64 {
         let now = self.scheduler.now();
         let mut at = now + self.random_latency();
+        let (slow_until, slow_delay) = self.state().slowdown;
+        if now < slow_until {
+            at += slow_delay;
+        }
         if self.faults.has(Fault::Delay) && self.random.one_in(50) && !self.state().faults_stopped {
             let delay = self.random.exponential(200 * MS).min(3000 * MS);
             self.checker.record_fault(Fault::Delay, phase());

@@ -8,6 +8,7 @@ mod oracle;
 mod server;
 mod workload;
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use leasehold_record::{RecordStore, Settings, SweepSettings};
 
 use self::network::SimBackend;
 use self::oracle::Oracle;
-use self::server::Server;
+pub(super) use self::server::Server;
 use self::workload::Worker;
 use super::SECOND;
 use super::clock::DriftingClock;
@@ -44,6 +45,8 @@ struct World {
     oracle: Mutex<Oracle>,
     /// One in this many requests has a fault.
     fault_rate: u64,
+    /// When the store is slow, and what that adds to each request and response.
+    slow_period: (Range<u64>, u64),
     /// How far the clock of one of the store's two hosts is ahead.
     host_skew: Duration,
     /// For each node, how long it stalls between the arrival of a response and its use.
@@ -114,6 +117,7 @@ impl World {
             server: Mutex::default(),
             oracle: Mutex::new(Oracle::new(counts)),
             fault_rate: random.choose(&[5, 15, 50]),
+            slow_period: (ACTIVE / 2..random.below(ACTIVE), random.below(2 * SECOND)),
             host_skew: CLOCK_SKEW,
             stalls: Default::default(),
             store_stalls: Default::default(),
@@ -127,9 +131,14 @@ impl World {
         self.scheduler.now() < ACTIVE
     }
 
+    fn added_delay(&self) -> u64 {
+        let (period, delay) = &self.slow_period;
+        if period.contains(&self.scheduler.now()) { *delay } else { 0 }
+    }
+
     fn client(self: &Arc<Self>, process: Incarnation) -> Client {
         let env = self.scheduler.env(process);
-        let backend = Arc::new(SimBackend { world: Arc::clone(self), process });
+        let backend = Arc::new(SimBackend { world: Arc::clone(self), process, env: env.clone() });
         let sweep = SweepSettings { retention: RETENTION, interval: RETENTION / 5, one_in: 1 };
         let settings = Settings { clock_skew: CLOCK_SKEW, sweep: Some(sweep) };
         let store = Arc::new(RecordStore::new("simulated", backend, settings, &env));

@@ -1,9 +1,10 @@
 //! One client's requests to the simulated store, and their faults.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use leasehold::raw::runtime::timeout_at;
+use leasehold::raw::Env;
+use leasehold::raw::limits::{MAX_TIME_LIMIT, REQUEST_TIMEOUT};
+use leasehold::raw::runtime::within_limit;
 use leasehold::raw::sys::lock;
 use leasehold::{BoxFuture, Error, Finding, Result};
 use leasehold_record::{
@@ -18,12 +19,12 @@ use crate::sim::{MS, SECOND};
 
 /// The store's time at the start of a schedule.
 pub(super) const EPOCH: u64 = 1_767_225_600 * SECOND;
-const TIMEOUT: Duration = Duration::from_secs(5);
 const PAGE_SIZE: usize = 8;
 
 pub(super) struct SimBackend {
     pub(super) world: Arc<World>,
     pub(super) process: Incarnation,
+    pub(super) env: Env,
 }
 
 /// One copy of a request on its way to the store.
@@ -37,7 +38,7 @@ impl SimBackend {
     /// Returns the copies that reach the store, and whether the connection breaks at once.
     fn route(&self) -> (Vec<Copy>, bool) {
         let World { random, fault_rate, oracle, .. } = &*self.world;
-        let usual = || MS + random.exponential(20 * MS);
+        let usual = || MS + self.world.added_delay() + random.exponential(20 * MS);
         let long = || random.below(random.choose(&[2, 6, 12]) * SECOND);
         let copy = |request_delay, response_delay| Copy { request_delay, response_delay };
         if !self.world.is_active() || !random.one_in(*fault_rate) {
@@ -58,6 +59,7 @@ impl SimBackend {
 
     async fn send<T: Send + 'static>(
         &self,
+        traffic: Traffic,
         request: impl Fn(&mut Server) -> T + Clone + Send + 'static,
     ) -> Result<Dated<T>> {
         let scheduler = &self.world.scheduler;
@@ -84,10 +86,12 @@ impl SimBackend {
         if breaks {
             return Err(Error::no_response().with_source("the connection was reset"));
         }
-        let env = scheduler.env(self.process);
-        let response = timeout_at(&env, sent + TIMEOUT, responses.recv()).await;
+        let env = &self.env;
+        let floor = if traffic == Traffic::Renewals { MAX_TIME_LIMIT } else { REQUEST_TIMEOUT };
+        let response = within_limit(env, floor, responses.recv()).await;
         let (value, date) = response.flatten().ok_or_else(Error::no_response)?;
         let received = env.now();
+        env.record_response(sent);
         if let Some(stall) = self.world.stalls[self.process.node] {
             env.sleep_until(received + stall).await;
         }
@@ -99,10 +103,10 @@ impl RecordBackend for SimBackend {
     fn read<'a>(
         &'a self,
         key: &'a Key,
-        _: Traffic,
+        traffic: Traffic,
     ) -> BoxFuture<'a, Result<Dated<Option<Stored>>>> {
         let key = key.clone();
-        Box::pin(self.send(move |server| server.read(&key)))
+        Box::pin(self.send(traffic, move |server| server.read(&key)))
     }
 
     fn write<'a>(
@@ -110,16 +114,17 @@ impl RecordBackend for SimBackend {
         key: &'a Key,
         expected: Option<&'a Version>,
         record: &'a Record,
-        _: Traffic,
+        traffic: Traffic,
     ) -> BoxFuture<'a, Result<Dated<Option<Version>>>> {
         let (key, expected, json) = (key.clone(), expected.cloned(), record.encode(""));
-        Box::pin(self.send(move |server| server.write(&key, expected.as_ref(), &json)))
+        Box::pin(self.send(traffic, move |server| server.write(&key, expected.as_ref(), &json)))
     }
 
     fn delete<'a>(&'a self, key: &'a Key, expected: &'a Version) -> BoxFuture<'a, Result<()>> {
         let (key, expected) = (key.clone(), expected.clone());
         Box::pin(async move {
-            let deleted = self.send(move |server| server.delete(&key, &expected)).await?;
+            let deleted =
+                self.send(Traffic::Requests, move |server| server.delete(&key, &expected)).await?;
             lock(&self.world.oracle).counts.deletions += u64::from(deleted.value);
             Ok(())
         })
@@ -131,7 +136,7 @@ impl RecordBackend for SimBackend {
         cursor: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Dated<Page>>> {
         let (kind, after) = (query.kind, cursor.unwrap_or_default().to_owned());
-        Box::pin(self.send(move |server| {
+        Box::pin(self.send(Traffic::Requests, move |server| {
             let keys = server.records.keys();
             let keys = keys.filter(|key| key.kind == kind && key.name.as_str() > after.as_str());
             let records: Vec<_> = keys.take(PAGE_SIZE).filter_map(|key| server.read(key)).collect();

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use leasehold_record::{Key, Record, Stored, Version};
 
 #[derive(Default)]
-pub(super) struct Server {
-    pub(super) records: BTreeMap<Key, Version>,
+pub(crate) struct Server {
+    pub(crate) records: BTreeMap<Key, Version>,
     /// Every write that was applied.
-    pub(super) history: Vec<(Key, Version)>,
+    pub(crate) history: Vec<(Key, Version)>,
 }
 
 impl Server {
-    pub(super) fn read(&self, key: &Key) -> Option<Stored> {
+    pub(crate) fn read(&self, key: &Key) -> Option<Stored> {
         let version = self.records.get(key)?.clone();
         let record = Record::decode(version.0.as_bytes(), "a record").expect("a client wrote it");
         Some(Stored { record, version })
     }
 
-    pub(super) fn write(
+    pub(crate) fn write(
         &mut self,
         key: &Key,
         expected: Option<&Version>,
@@ -33,7 +33,7 @@ impl Server {
         Some(version)
     }
 
-    pub(super) fn delete(&mut self, key: &Key, expected: &Version) -> bool {
+    pub(crate) fn delete(&mut self, key: &Key, expected: &Version) -> bool {
         self.records.get(key) == Some(expected) && self.records.remove(key).is_some()
     }
 }

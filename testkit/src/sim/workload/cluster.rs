@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use leasehold::internal::redis::RedisConfig;
 use leasehold::raw::Runtime;
+use leasehold::raw::queue::QueueStore;
 use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::worker::Worker;
@@ -81,10 +82,11 @@ impl Cluster {
             return;
         }
         let connector = SimConnector { net: Arc::clone(&self.net), process };
-        let backend = redis_on(connector, &self.scheduler.env(process), &RedisConfig::default());
+        let env = self.scheduler.env(process);
+        let store = QueueStore::new(redis_on(connector, &env, &RedisConfig::default()), &env);
         let options = ClientOptions::default().runtime(Arc::clone(runtime));
         let shared = Arc::new(ClientState {
-            client: Client::from_queue_backend(backend, options).expect("the options are valid"),
+            client: Client::from_store(Arc::new(store), options).expect("the options are valid"),
             runtime: Arc::clone(runtime),
             closed: AtomicBool::new(false),
         });

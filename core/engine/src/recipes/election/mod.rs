@@ -353,7 +353,8 @@ impl Leadership {
         let released = self.lease.release().await;
         if let Some(marked) = marked {
             let env = &self.kv_client.runtime.env;
-            timeout_at(env, env.now() + RESIGN_TIMEOUT, marked).await;
+            timeout_at(env, env.now() + self.kv_client.store.time_limit(RESIGN_TIMEOUT), marked)
+                .await;
         }
         released
     }

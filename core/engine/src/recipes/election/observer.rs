@@ -11,6 +11,7 @@ use futures_util::Stream;
 use super::{LeaderRecord, RECORD_TAG};
 use crate::client::KvClient;
 use crate::recipes::record;
+use crate::recipes::refusal::RefusalRetry;
 use crate::recipes::watch_stream::{self, StreamState, Watcher};
 use crate::sys::BootTime;
 use crate::{Client, ClientInfo, Error, LockMode, Name, Result};
@@ -81,11 +82,22 @@ impl LeaderObserver {
         self.stream = StreamState::Idle;
         let name = self.name.clone().map_err(Error::invalid_input)?;
         let kv_client = self.client.kv_client()?;
+        let mut refusals =
+            RefusalRetry::for_observer(&kv_client, &name, self.last_reported.is_some());
+        loop {
+            match self.next_change(&kv_client, &name).await {
+                Err(error) => refusals.backoff(error).await?,
+                change => return change,
+            }
+        }
+    }
+
+    async fn next_change(&mut self, kv_client: &KvClient, name: &Name) -> Result<Option<Leader>> {
         loop {
             if let Some((version, until)) = self.watch {
-                kv_client.changed(&name, version, until).await?;
+                kv_client.changed(name, version, until).await?;
             }
-            let found = self.read_leader(&kv_client, &name).await?;
+            let found = self.read_leader(kv_client, name).await?;
             if self.last_reported.as_ref() != Some(&found) {
                 self.last_reported = Some(found.clone());
                 return Ok(found);

@@ -194,7 +194,8 @@ impl Registration {
         let status = self.lease.release().await;
         if let Some(removed) = removed {
             let env = &self.publisher.kv_client.runtime.env;
-            timeout_at(env, env.now() + DEREGISTER_TIMEOUT, removed).await;
+            let limit = self.publisher.kv_client.store.time_limit(DEREGISTER_TIMEOUT);
+            timeout_at(env, env.now() + limit, removed).await;
         }
         status
     }

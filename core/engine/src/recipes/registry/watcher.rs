@@ -12,6 +12,7 @@ use futures_util::future::try_join_all;
 
 use super::{Members, Service, ServiceInstance, lock_name, read_members};
 use crate::client::KvClient;
+use crate::recipes::refusal::RefusalRetry;
 use crate::recipes::watch_stream::{self, StreamState, Watcher};
 use crate::store::KvEntry;
 use crate::sys::BootTime;
@@ -77,20 +78,35 @@ impl ServiceWatcher {
         self.stream = StreamState::Idle;
         let name = self.service.name()?;
         let kv_client = self.service.client.kv_client()?;
+        let mut refusals =
+            RefusalRetry::for_observer(&kv_client, &name, self.last_reported.is_some());
+        loop {
+            match self.next_change(&kv_client, &name).await {
+                Err(error) => refusals.backoff(error).await?,
+                change => return change,
+            }
+        }
+    }
+
+    async fn next_change(
+        &mut self,
+        kv_client: &KvClient,
+        name: &Name,
+    ) -> Result<Vec<ServiceInstance>> {
         loop {
             let next_check = self.leases.values().flatten().map(|lease| lease.next_check).min();
             let next_check = next_check.unwrap_or(BootTime::NEVER);
             // The version is taken, so that the record is read again after a cancellation or an error.
             let version = match self.version.take() {
                 Some(version) if kv_client.runtime.env.now() < next_check => {
-                    match kv_client.changed(&name, version, next_check).await? {
-                        Some(entry) => self.load(&name, entry.as_ref())?,
+                    match kv_client.changed(name, version, next_check).await? {
+                        Some(entry) => self.load(name, entry.as_ref())?,
                         None => version,
                     }
                 }
-                _ => self.load(&name, kv_client.get(&name).await?.as_ref())?,
+                _ => self.load(name, kv_client.get(name).await?.as_ref())?,
             };
-            self.check_leases(&kv_client, &name).await?;
+            self.check_leases(kv_client, name).await?;
             self.version = Some(version);
             let instances = self.instances();
             if self.last_reported.as_ref() != Some(&instances) {

@@ -118,6 +118,12 @@ pub trait QueueBackend: Send + Sync {
 
     /// Closes all connections and files.
     fn close(&self) {}
+
+    /// Like [`close`](Self::close), for an async task. A backend overrides it if closing can block.
+    fn close_async(&self) -> BoxFuture<'_, ()> {
+        self.close();
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// A backend's response to one [`AcquireRequest`].

@@ -8,8 +8,9 @@
 //! [`rules`] is the state machine that a backend runs, [`QueueBackend`] is its interface, and
 //! [`QueueStore`] is the client side.
 
+mod allowance;
 mod backend;
-mod pace;
+mod late_grant;
 pub mod rules;
 mod store;
 mod waiters;

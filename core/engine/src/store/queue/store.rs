@@ -5,9 +5,10 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::join_all;
 
+use super::late_grant::LateGrants;
 use super::waiters::{WaitOutcome, WaiterRegistry};
 use super::{AcquireResponse, BackendListener, QueueBackend};
-use crate::options::{MAX_DIRECT_HANDOFF_TTL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
+use crate::options::{MAX_DIRECT_HANDOFF_TTL, TOMBSTONE_TTL};
 use crate::runtime::timeout_at;
 use crate::store::batch::bisect_rejections;
 use crate::store::{
@@ -24,6 +25,7 @@ pub struct QueueStore {
     env: Env,
     backend: Arc<dyn QueueBackend>,
     waiters: Arc<WaiterRegistry>,
+    late_grants: LateGrants,
 }
 
 impl QueueStore {
@@ -31,28 +33,32 @@ impl QueueStore {
     #[must_use]
     pub fn new(backend: Arc<dyn QueueBackend>, env: &Env) -> Self {
         let waiters = Arc::new(WaiterRegistry::new(Arc::clone(&backend), env));
-        Self { env: env.clone(), backend, waiters }
+        let late_grants = LateGrants::new(Arc::clone(&backend), env);
+        Self { env: env.clone(), backend, waiters, late_grants }
     }
 
     /// Sends the request once, and waits in the queue if the lock is busy.
     async fn enqueue(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> Result<WaitOutcome> {
         let sent = self.waiters.before_sending(wait);
         let prepared = &self.prepare(request, wait);
-        // A slower response would leave too little of the lease.
-        let deadline = sent.at + REQUEST_TIMEOUT.max(request.ttl / 2);
         let timeout = self.availability().response_timeout(wait.deadline);
         let send = wait.track(acquire_one(&*self.backend, prepared));
         let progress = || self.backend.last_response_at();
-        let response = self.availability().request(deadline, timeout, progress, send).await?;
+        let response = self.availability().request(timeout, progress, send).await?;
         let (AcquireResponse::Queued { is_head, retry_after }, Some(options)) =
             (&response, prepared.wait)
         else {
-            return grant_of(request, sent.at, self.env.now(), response).map(WaitOutcome::Granted);
+            let now = self.env.now();
+            let mut grant = grant_of(request, sent.at, now, response)?;
+            if LateGrants::is_late(request, sent.at, now) {
+                Box::pin(self.late_grants.renew(request, &mut grant)).await;
+            }
+            return Ok(WaitOutcome::Granted(grant));
         };
         let _ = wait.queued.set(());
         let due = self.waiters.heartbeat_time(*retry_after, *is_head);
         let outcome = if self.capabilities().queue {
-            self.waiters.pace.record(sent.at, self.env.now());
+            self.waiters.allowance.record(sent.at, self.env.now());
             // This response may be slower than the request's limits have allowed for.
             let due = due.min(sent.at + options.waiter_ttl / 2);
             self.waiters.register(request, wait, sent, Some(due)).outcome().await
@@ -65,7 +71,7 @@ impl QueueStore {
 
     /// Returns `request` with the options that depend on the backend.
     fn prepare(&self, request: &AcquireRequest, wait: &Wait) -> AcquireRequest {
-        let mut request = self.waiters.pace.adapt(request, wait);
+        let mut request = self.waiters.allowance.adapt(request, wait);
         if let Some(options) = &mut request.wait {
             options.direct_handoff = self.backend.sees_delivery()
                 && request.auto_renew
@@ -96,7 +102,18 @@ impl Store for QueueStore {
                         .and_then(|response| grant_of(request, sent, now, response))
                         .map_or_else(TryAcquire::Rejected, TryAcquire::Granted),
                 });
-            Ok(results.collect())
+            let mut results: Vec<_> = results.collect();
+            let mut renewals = Vec::new();
+            for (request, result) in requests.iter().zip(&mut results) {
+                if let TryAcquire::Granted(grant) = result
+                    && mode != BatchMode::Convert
+                    && LateGrants::is_late(request, sent, now)
+                {
+                    renewals.push(self.late_grants.renew(request, grant));
+                }
+            }
+            join_all(renewals).await;
+            Ok(results)
         })
     }
 
@@ -200,8 +217,7 @@ impl Store for QueueStore {
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {
-        self.backend.close();
-        Box::pin(std::future::ready(()))
+        self.backend.close_async()
     }
 }
 

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 
-use super::pace::Pace;
+use super::allowance::Allowance;
 use super::{BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse, QueueBackend};
 use crate::options::{HEARTBEAT_INTERVAL, LONG_WAIT, REQUEST_TIMEOUT};
 use crate::runtime::{Schedule, timeout_at};
-use crate::store::{
-    AcquireRequest, Availability, Grant, MAX_OUTAGE, StoreListener, Wait, lease_deadline,
-};
+use crate::store::{AcquireRequest, Availability, Grant, StoreListener, Wait, lease_deadline};
 use crate::sys::fork::ForkLocal;
 use crate::sys::{AttemptId, BootTime, Env, lock};
 use crate::{Error, Name, Result};
@@ -41,7 +39,7 @@ pub(super) struct WaiterRegistry {
     env: Env,
     backend: Arc<dyn QueueBackend>,
     pub(super) availability: Availability,
-    pub(super) pace: Pace,
+    pub(super) allowance: Allowance,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
     /// Counts the events after which a notification may describe data that the store has lost.
     disruptions: AtomicU64,
@@ -143,7 +141,7 @@ impl WaiterRegistry {
             env: env.clone(),
             backend,
             availability: Availability::new(env.clone()),
-            pace: Pace::default(),
+            allowance: Allowance::default(),
             listener: OnceLock::new(),
             disruptions: AtomicU64::new(0),
             state: Mutex::default(),
@@ -241,7 +239,7 @@ impl WaiterRegistry {
             let queued = locks.get_mut(&name)?;
             queued.heartbeat_in_flight = true;
             let queued = queued.attempts.iter().filter_map(|id| waiters.get(id));
-            let waiters = queued.map(|it| self.pace.adapt(&it.request, &it.wait)).collect();
+            let waiters = queued.map(|it| self.allowance.adapt(&it.request, &it.wait)).collect();
             Some(Heartbeat { name, waiters })
         });
         due.collect()
@@ -258,10 +256,9 @@ impl WaiterRegistry {
             }
         };
         let progress = || self.backend.last_response_at();
-        let results =
-            self.availability.request(sent + MAX_OUTAGE, REQUEST_TIMEOUT, progress, batch).await;
+        let results = self.availability.request(REQUEST_TIMEOUT, progress, batch).await;
         let results = results
-            .inspect(|_| self.pace.record(sent, self.env.now()))
+            .inspect(|_| self.allowance.record(sent, self.env.now()))
             .unwrap_or_else(|error| vec![Err(error); heartbeats.len()]);
         let mut errors = results.iter().filter_map(|result| result.as_ref().err());
         if let Some(error) = errors.next().cloned() {

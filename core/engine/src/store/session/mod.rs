@@ -7,6 +7,7 @@
 //! This is the recipe of ZooKeeper (Hunt et al., USENIX ATC 2010, section 2.4) and of etcd's
 //! `concurrency` package, extended to permits.
 
+mod admission;
 mod attempts;
 
 use std::convert::Infallible;
@@ -21,6 +22,7 @@ use crate::options::HEARTBEAT_INTERVAL;
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, Result};
 
+pub use admission::Admission;
 pub use attempts::Attempts;
 
 /// The result of a spawned task, which any number of callers can await or abandon.

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use leasehold_engine::raw::Env;
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::runtime::{run_unless, silence, timeout_at};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
 use redis::{Value, cmd};
@@ -120,7 +121,8 @@ impl SlotMap {
         }
         let url = self.url.server(address);
         let config = RedisConfig { redacted_url: url.to_string(), ..self.config.clone() };
-        let transport = Standalone::new(Arc::new(TcpConnector::new(url)), &self.env, &config);
+        let transport =
+            Standalone::new(Arc::new(TcpConnector::new(url, &self.env)), &self.env, &config);
         if let Some((channel, subscriber)) = self.subscription.get() {
             transport.subscribe(channel, Arc::clone(subscriber));
         }
@@ -195,10 +197,13 @@ impl Refresh for SlotMap {
             let mut candidates = self.candidates().into_iter();
             let mut queries = FuturesUnordered::new();
             let mut error = Error::no_response();
-            let deadline = env.now() + REFRESH_TIMEOUT;
-            while env.now() < deadline {
+            let started = env.now();
+            let mut limit = pin!(silence(env, REFRESH_TIMEOUT, || started));
+            loop {
                 queries.extend(candidates.next().map(|address| self.read_slots(address)));
-                match timeout_at(env, env.now() + HEDGE_DELAY, queries.next()).await {
+                let next = timeout_at(env, env.now() + HEDGE_DELAY, queries.next());
+                let Ok(next) = run_unless(&mut limit, next).await else { break };
+                match next {
                     Some(Some(Ok(ranges))) => {
                         self.install(&ranges);
                         return Ok(());

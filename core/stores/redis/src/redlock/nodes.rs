@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::runtime::within_limit;
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{Error, ErrorKind, Result};
@@ -19,7 +19,7 @@ use crate::scripts::{Invocation, Script};
 use crate::transport::query;
 use crate::{ConnectionRole, Standalone, TcpConnector, Transport};
 
-/// A node that takes longer counts as failed. This delays a caller only if the other nodes
+/// The floor of the time limit after which a node counts as failed. This delays a caller only if the other nodes
 /// disagree, so it can be generous. Both phases of an acquire fit in the client's request timeout.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Clocks that are closer than this agree.
@@ -63,7 +63,7 @@ impl Nodes {
         let nodes = url.nodes.iter().map(|(address, url)| Node {
             address: address.clone(),
             transport: Standalone::new(
-                Arc::new(TcpConnector::new(url.clone())),
+                Arc::new(TcpConnector::new(url.clone(), env)),
                 env,
                 &url.config(),
             ),
@@ -142,7 +142,7 @@ impl Nodes {
         index: usize,
         request: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let response = timeout_at(&self.env, self.env.now() + NODE_TIMEOUT, request).await;
+        let response = within_limit(&self.env, NODE_TIMEOUT, request).await;
         let response = response.unwrap_or_else(|| Err(Error::no_response()));
         self.nodes[index].suspect.store(response.is_err(), Ordering::Relaxed);
         response

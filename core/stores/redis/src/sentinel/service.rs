@@ -4,10 +4,11 @@
 //! the watchdog thread, because renewals depend on them.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use leasehold_engine::raw::runtime::timeout_at;
+use leasehold_engine::raw::runtime::{run_unless, silence, timeout_at, within_limit};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{BoxFuture, Error, ErrorKind, Result};
@@ -133,6 +134,8 @@ impl Service {
     /// Sends one request to a witness.
     pub(super) async fn ask(&self, witness: &Witness) -> Result<Report> {
         let transport = self.transport(witness)?;
+        let connected = within_limit(&self.env, REFRESH_TIMEOUT, transport.connect()).await;
+        connected.ok_or_else(Error::no_response)??;
         let request = async {
             match witness {
                 Witness::Listed(_) | Witness::Discovered(_) => {
@@ -143,6 +146,7 @@ impl Service {
                 }
             }
         };
+        // This limit is fixed, because it bounds the age of a report.
         let response = timeout_at(&self.env, self.env.now() + REFRESH_TIMEOUT, request).await;
         response.unwrap_or_else(|| Err(Error::no_response()))
     }
@@ -164,6 +168,8 @@ impl Service {
         check: impl Fn(&Witnesses) -> Option<T>,
     ) -> Result<Option<T>> {
         let started = self.env.now();
+        let mut limit = pin!(silence(&self.env, REFRESH_TIMEOUT, || started));
+        let mut timed_out = false;
         loop {
             let changed = self.changed.notified();
             {
@@ -172,13 +178,13 @@ impl Service {
                     return Err(Error::closed());
                 }
                 let value = check(&state.witnesses);
-                let timed_out = self.env.now() >= started + REFRESH_TIMEOUT;
                 if value.is_some() || timed_out || state.witnesses.all_completed(started) {
                     return Ok(value);
                 }
             }
             self.poll(since);
-            timeout_at(&self.env, self.env.now() + HEDGE_DELAY, changed).await;
+            let changed = timeout_at(&self.env, self.env.now() + HEDGE_DELAY, changed);
+            timed_out = run_unless(&mut limit, changed).await.is_err();
         }
     }
 
@@ -206,7 +212,7 @@ impl Service {
         transports.retain(|witness, _| witnesses.contains(witness));
         let current = witnesses.primary().map(|primary| &primary.address);
         if let Some(address) = current.filter(|_| current != previous.as_ref()) {
-            *connector = Some(Arc::new(TcpConnector::new(self.url.server(address))));
+            *connector = Some(Arc::new(TcpConnector::new(self.url.server(address), &self.env)));
             if previous.is_some() {
                 std::mem::take(replaced).cancel();
                 let service = self.settings.name.clone();
@@ -230,7 +236,7 @@ impl Service {
     fn create_transport(&self, witness: &Witness) -> Standalone {
         let url = self.url.server(witness.address());
         let redacted_url = url.to_string();
-        let connector = Arc::new(TcpConnector::new(url));
+        let connector = Arc::new(TcpConnector::new(url, &self.env));
         if !witness.is_sentinel() {
             let mode = ServerMode::Replica;
             let config = RedisConfig { mode, database: 0, redacted_url, ..self.config.clone() };

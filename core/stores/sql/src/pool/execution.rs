@@ -7,17 +7,19 @@
 //! has timed out is therefore kept, and counted, until the server responds.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use leasehold_engine::raw::BootTime;
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
-use leasehold_engine::raw::runtime::{run_unless, timeout_at};
+use leasehold_engine::raw::runtime::{run_unless, silence, timeout_at, within_limit};
+use leasehold_engine::raw::sys::lock;
+use leasehold_engine::raw::{BootTime, Env};
 use leasehold_engine::{Error, ErrorKind, Result};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, oneshot};
 
 use super::Pool;
+use crate::connector::Role;
 use crate::driver::{Connection, Failure, Row, SqlError, schema_advice};
 use crate::request::{Access, Request};
 use crate::script::{RowWait, Script};
@@ -56,6 +58,33 @@ pub(super) struct Permits {
     pub(super) _rows: Arc<Vec<OwnedMutexGuard<()>>>,
 }
 
+/// The state that one try shares with its timer.
+struct Try<T> {
+    started: BootTime,
+    /// When its latest round trip began.
+    sent: Mutex<BootTime>,
+    /// `None` once the caller has been given an error.
+    caller: Mutex<Option<oneshot::Sender<Result<T, SqlError>>>>,
+}
+
+impl<T> Try<T> {
+    /// Begins a round trip, unless nobody awaits it and it could arrive after its tombstone has expired.
+    fn begin_round_trip(&self, now: BootTime) -> Result<()> {
+        let is_awaited = lock(&self.caller).as_ref().is_some_and(|caller| !caller.is_closed());
+        if !is_awaited && now >= self.started + REQUEST_TIMEOUT {
+            return Err(Error::no_response());
+        }
+        *lock(&self.sent) = now;
+        Ok(())
+    }
+
+    fn respond(&self, response: Result<T, SqlError>) {
+        if let Some(caller) = lock(&self.caller).take() {
+            let _ = caller.send(response);
+        }
+    }
+}
+
 impl Pool {
     pub(super) async fn spawn_try<T: Send + 'static>(
         self: &Arc<Self>,
@@ -64,34 +93,47 @@ impl Pool {
     ) -> Result<T, SqlError> {
         let pool = Arc::clone(self);
         let (sender, result) = oneshot::channel();
-        let task = async move {
-            let env = &pool.connector.env;
-            let start = env.now();
-            let deadline = start + pool.timeout(job.request.access);
-            let mut run = pin!(pool.run(&job, permits.wait, deadline));
-            let mut response = timeout_at(env, start + STALL_THRESHOLD, &mut run).await;
-            if response.is_none() {
-                pool.connector.suspect_primary(pool.role);
-                response = timeout_at(env, deadline, &mut run).await;
-            }
-            if let Some(response) = response {
-                drop(permits);
-                return drop(sender.send(response));
-            }
-            pool.record_silence(start);
-            // Beyond the client's allowance, a stalled connection keeps its place in the pool.
-            let allowance = pool.connector.stalled.try_acquire();
-            let _place = allowance.is_err().then_some({ permits }.connection);
-            drop(sender);
-            let stalled = timeout_at(env, start + MAX_STALL, run);
-            drop(run_unless(pool.connector.closed.cancelled(), stalled).await);
-        };
+        let started = self.connector.env.now();
+        let state = Try { started, sent: Mutex::new(started), caller: Mutex::new(Some(sender)) };
+        let task = async move { pool.supervise(&job, permits, &state).await };
         self.connector.spawn(self.role, Box::pin(task));
         result.await.unwrap_or_else(|_| Err(Error::no_response().into()))
     }
 
-    /// A write gets no extra time for connecting, because it must not outlive its tombstone. The
-    /// connection that it has begun to open then serves its retry.
+    async fn supervise<T>(
+        self: &Arc<Self>,
+        job: &Job<impl Decide<T>>,
+        permits: Permits,
+        state: &Try<T>,
+    ) {
+        let env = &self.connector.env;
+        let silence = silence(env, self.timeout(job.request.access), || *lock(&state.sent));
+        let mut run = pin!(self.run(job, permits.wait, state));
+        let mut response = within_limit(env, STALL_THRESHOLD, &mut run).await;
+        if response.is_none() {
+            self.connector.suspect_primary(self.role);
+            response = run_unless(&mut run, silence).await.err();
+        }
+        if let Some(response) = response {
+            drop(permits);
+            return state.respond(response);
+        }
+        self.record_silence(state.started);
+        // Beyond the client's allowance, a stalled connection keeps its place in the pool.
+        let allowance = self.connector.stalled.try_acquire();
+        let _place = allowance.is_err().then_some({ permits }.connection);
+        // The watchdog tries again by itself, and still uses a late response.
+        if self.role == Role::Requests {
+            state.respond(Err(Error::no_response().into()));
+        }
+        let stalled = timeout_at(env, state.started + MAX_STALL, run);
+        if let Ok(Some(response)) = run_unless(self.connector.closed.cancelled(), stalled).await {
+            state.respond(response);
+        }
+    }
+
+    /// Returns the floor of a request's time limit. A write's caller retries, on the connection that the
+    /// first try has begun to open.
     fn timeout(&self, access: Access) -> Duration {
         match self.connector.sql.url.connect_timeout {
             Some(connect) if access == Access::Read && !self.has_connection() => {
@@ -101,21 +143,23 @@ impl Pool {
         }
     }
 
-    /// Sends nothing after `deadline`, but waits for the response to what it has sent.
     async fn run<T>(
         self: &Arc<Self>,
         job: &Job<impl Decide<T>>,
         wait: RowWait,
-        deadline: BootTime,
+        state: &Try<T>,
     ) -> Result<T, SqlError> {
         let env = &self.connector.env;
         let mut created = false;
         let mut retries = 0;
         loop {
-            let (mut taken, reused, in_use) = self.take_connection(deadline).await?;
+            let (mut taken, reused, in_use) = self.take_connection().await?;
+            if let Err(error) = state.begin_round_trip(env.now()) {
+                self.put_back(taken);
+                return Err(error.into());
+            }
             let mut committing = false;
-            let exchange =
-                self.exchange(&mut *taken.connection, job, wait, deadline, &mut committing);
+            let exchange = self.exchange(&mut *taken.connection, job, wait, state, &mut committing);
             let result = run_unless(self.connector.replaced(taken.host), exchange).await;
             let replaced = result.is_err();
             let failed = match result.unwrap_or_else(|()| Err(self.abandoned())) {
@@ -141,13 +185,15 @@ impl Pool {
             let may_resend =
                 (reused || replaced) && !committing && job.request.access != Access::Acquire;
             match failed.failure {
-                _ if retries > MAX_RETRIES || env.now() >= deadline => return Err(failed),
+                _ if retries > MAX_RETRIES || state.begin_round_trip(env.now()).is_err() => {
+                    return Err(failed);
+                }
                 Failure::Conflict => {}
                 Failure::Disconnected | Failure::ReadOnly if may_resend => {
                     job.resent.store(true, Ordering::Relaxed);
                 }
                 Failure::MissingTable if !std::mem::replace(&mut created, true) => {
-                    self.create_tables(deadline).await?
+                    self.create_tables().await?
                 }
                 _ => return Err(failed),
             }
@@ -161,10 +207,11 @@ impl Pool {
         connection: &mut dyn Connection,
         job: &Job<impl Decide<T>>,
         wait: RowWait,
-        deadline: BootTime,
+        state: &Try<T>,
         committing: &mut bool,
     ) -> Result<T, SqlError> {
-        let rows = match run_script(connection, &job.request.script, wait).await {
+        let env = &self.connector.env;
+        let rows = match run_script(env, connection, &job.request.script, wait).await {
             // To a read, missing tables are empty.
             Err(SqlError { failure: Failure::MissingTable, .. })
                 if job.request.access == Access::Read =>
@@ -175,12 +222,10 @@ impl Pool {
         };
         let (value, last) = (job.decide)(rows)?;
         if let Some(last) = last {
-            if self.connector.env.now() >= deadline {
-                return Err(Error::no_response().into());
-            }
+            state.begin_round_trip(env.now())?;
             *committing = true;
             // While it waits for a holder's check, it keeps that holder from renewing.
-            run_script(connection, &last, wait.min(RowWait::Short)).await?;
+            run_script(env, connection, &last, wait.min(RowWait::Short)).await?;
         }
         Ok(value)
     }
@@ -189,9 +234,9 @@ impl Pool {
         SqlError::disconnected(&self.connector.sql.url, "another host became the primary".into())
     }
 
-    async fn create_tables(self: &Arc<Self>, deadline: BootTime) -> Result<()> {
+    async fn create_tables(self: &Arc<Self>) -> Result<()> {
         let sql = &self.connector.sql;
-        let (mut taken, _, _in_use) = self.take_connection(deadline).await?;
+        let (mut taken, _, _in_use) = self.take_connection().await?;
         match taken.connection.run(&sql.create_tables()).await {
             Ok(_) => {
                 self.put_back(taken);
@@ -216,11 +261,13 @@ impl Pool {
 
 /// Runs `script`, and ends its transaction after a failure that spares the connection.
 async fn run_script(
+    env: &Env,
     connection: &mut dyn Connection,
     script: &Script,
     wait: RowWait,
 ) -> Result<Vec<Row>, SqlError> {
-    let result = connection.run_script(script, wait).await;
+    let sent = env.now();
+    let result = connection.run_script(script, wait).await.inspect(|_| env.record_response(sent));
     if let (Err(failed), Some(rollback)) = (&result, script.rollback)
         && failed.failure.spares_connection()
     {

@@ -7,10 +7,11 @@ mod row_mutexes;
 
 use std::sync::{Arc, Mutex};
 
+use leasehold_engine::Result;
 use leasehold_engine::raw::BootTime;
+use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::runtime::{run_unless, timeout_at};
 use leasehold_engine::raw::sys::lock;
-use leasehold_engine::{Error, Result};
 use tokio::sync::{Notify, Semaphore};
 
 use super::connector::{Connector, HostConnection, Role};
@@ -88,22 +89,13 @@ impl Pool {
 
     /// Returns a connection, and whether it has been used before. If the server accepts no further
     /// connection, it waits for one that is in use.
-    async fn take_connection(
-        self: &Arc<Self>,
-        deadline: BootTime,
-    ) -> Result<(HostConnection, bool, InUse<'_>)> {
+    async fn take_connection(&self) -> Result<(HostConnection, bool, InUse<'_>)> {
         let env = &self.connector.env;
+        let deadline = env.now() + env.time_limit(REQUEST_TIMEOUT);
         loop {
             let returned = self.returned.notified();
             let error = match self.take_idle_or_connect().await {
-                Ok((connection, reused)) if env.now() < deadline => {
-                    return Ok((connection, reused, InUse(self)));
-                }
-                Ok((connection, _)) => {
-                    let _in_use = InUse(self);
-                    self.put_back(connection);
-                    return Err(Error::no_response());
-                }
+                Ok((connection, reused)) => return Ok((connection, reused, InUse(self))),
                 Err(error) => error,
             };
             let (has_idle, in_use) = {
@@ -197,6 +189,11 @@ impl Pool {
     pub(super) fn has_connection(&self) -> bool {
         let state = lock(&self.state);
         state.in_use > 0 || state.idle.iter().any(|idle| self.is_usable(idle))
+    }
+
+    /// Returns whether a request would get an open connection at once.
+    pub(super) fn has_idle_connection(&self) -> bool {
+        lock(&self.state).idle.iter().any(|idle| self.is_usable(idle))
     }
 
     pub(super) fn last_response_at(&self) -> BootTime {

@@ -44,12 +44,15 @@ impl Statements {
             let condition = format!("name = {} {}", values.of(name), self.for_update());
             self.select_entries("state", &condition)
         });
-        self.begin([
-            self.awaiting_rows(&self.kv, [name]),
-            self.insert_missing(&self.kv, &[name]),
-            select,
-            Statement::Text(format!("SELECT {}", self.clock)),
-        ])
+        self.begin(
+            None,
+            [
+                self.awaiting_rows(&self.kv, [name]),
+                self.insert_missing(&self.kv, &[name]),
+                select,
+                Statement::Text(format!("SELECT {}", self.clock)),
+            ],
+        )
     }
 
     pub(crate) fn write_entry(

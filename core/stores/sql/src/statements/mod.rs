@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use leasehold_engine::Name;
 use leasehold_engine::raw::AttemptId;
+use leasehold_engine::raw::Env;
 
 use super::script::{Script, Statement, Value, Values};
 use super::{SqlUrl, Vendor};
@@ -40,10 +41,11 @@ pub(crate) struct Statements {
     pub(crate) clock: &'static str,
     /// A time that is constant within a statement, and not earlier than the request's arrival.
     now: &'static str,
+    env: Env,
 }
 
 impl Statements {
-    pub(crate) fn new(url: Arc<SqlUrl>, test_clock: Option<&'static str>) -> Self {
+    pub(crate) fn new(url: Arc<SqlUrl>, env: &Env, test_clock: Option<&'static str>) -> Self {
         let postgres = url.vendor == Vendor::Postgres;
         let (clock, now) = match (test_clock, postgres) {
             (Some(clock), _) => (clock, clock),
@@ -65,6 +67,7 @@ impl Statements {
             postgres,
             clock,
             now,
+            env: env.clone(),
         }
     }
 
@@ -120,7 +123,7 @@ impl Statements {
             };
             format!("INSERT INTO {table} {row}; DELETE FROM {table} WHERE name = {name}")
         };
-        self.begin([self.no_rows_awaited(), Statement::Text(write)])
+        self.begin(None, [self.no_rows_awaited(), Statement::Text(write)])
     }
 
     pub(crate) fn create_tables(&self) -> String {

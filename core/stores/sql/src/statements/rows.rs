@@ -1,6 +1,8 @@
 //! Loads and stores the rows on which the state machine runs. The first column of each result row
 //! says what it is, and the second is its lock's name.
 
+use std::time::Duration;
+
 use leasehold_engine::raw::queue::rules::{LeaseRecord, WaiterRecord};
 use leasehold_engine::raw::{AttemptId, MAX_LISTED};
 use leasehold_engine::{Name, Owner};
@@ -43,7 +45,12 @@ impl Statements {
 
     /// Starts a transaction, locks and reads the rows of locks and of their holders, runs `reads`, and
     /// reads the clock. The names must be sorted, which avoids deadlocks.
-    pub(crate) fn lock_rows(&self, names: &[&Name], reads: &[String]) -> Script {
+    pub(crate) fn lock_rows(
+        &self,
+        names: &[&Name],
+        reads: &[String],
+        ttl: Option<Duration>,
+    ) -> Script {
         let condition = self.literals().any("name", names.iter().copied());
         let lock = self.for_update();
         let mut selects = vec![
@@ -52,11 +59,14 @@ impl Statements {
             self.select_holders(&format!("{condition} {lock}")),
         ];
         selects.extend_from_slice(reads);
-        self.begin([
-            self.awaiting_rows(&self.locks, names.iter().copied()),
-            self.insert_missing(&self.locks, names),
-            Statement::Text(format!("{}; SELECT {}", selects.join("; "), self.clock)),
-        ])
+        self.begin(
+            ttl,
+            [
+                self.awaiting_rows(&self.locks, names.iter().copied()),
+                self.insert_missing(&self.locks, names),
+                Statement::Text(format!("{}; SELECT {}", selects.join("; "), self.clock)),
+            ],
+        )
     }
 
     /// Reads the clock and the rows of locks and of their holders, and runs `reads`.

@@ -3,13 +3,19 @@
 //! A pooler gives our connections to the application, so PostgreSQL's settings are changed only with
 //! `SET LOCAL`.
 
+use std::time::Duration;
+
 use super::Statements;
 use crate::script::{RowWait, Script, Statement, Values};
 
-/// The server ends a transaction if its client is silent for a second, so that a paused or partitioned
-/// client cannot keep a row locked. On MySQL, a transaction also stays open after a failed statement.
-const MYSQL_BEGIN: &str = "SET SESSION wait_timeout = 1; START TRANSACTION";
+/// The server ends a transaction if its client is silent for this long, so that a paused or partitioned
+/// client cannot keep a row locked. A distant client gets two response times, up to the maximum.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
+const MAX_IDLE_TIME: Duration = Duration::from_secs(5);
+/// Nor does it get more than this part of the ttl, because the holder's renewals wait for the row.
+const IDLE_TIME_DIVISOR: u32 = 6;
 const MYSQL_COMMIT: &str = "COMMIT; SET SESSION wait_timeout = DEFAULT";
+/// On MySQL, a transaction stays open after a failed statement.
 const MYSQL_ROLLBACK: &str = "ROLLBACK; SET SESSION wait_timeout = DEFAULT";
 
 /// PostgreSQL's timeout for each `RowWait`. MySQL's equivalent of the last is a session setting.
@@ -68,7 +74,7 @@ impl Statements {
 
     fn one_trip(&self, setting: &str, statements: impl IntoIterator<Item = Statement>) -> Script {
         if !self.postgres {
-            let mut script = self.begin(statements);
+            let mut script = self.begin(None, statements);
             script.statements.push(text(MYSQL_COMMIT));
             return script;
         }
@@ -77,21 +83,42 @@ impl Statements {
         Script { statements: with_plan_settings(&first, statements), rollback: None }
     }
 
-    /// Starts a transaction that a second round trip ends.
-    pub(super) fn begin(&self, statements: impl IntoIterator<Item = Statement>) -> Script {
+    /// Starts a transaction that a second round trip ends. `ttl` is the shortest of the leases that it
+    /// concerns, if that is known.
+    pub(super) fn begin(
+        &self,
+        ttl: Option<Duration>,
+        statements: impl IntoIterator<Item = Statement>,
+    ) -> Script {
+        let idle_limit = self.idle_limit(ttl);
         if !self.postgres {
-            let statements = [text(MYSQL_BEGIN)].into_iter().chain(statements).collect();
-            return Script { statements, rollback: Some(MYSQL_ROLLBACK) };
+            let statements = [idle_limit, text("START TRANSACTION")].into_iter().chain(statements);
+            return Script { statements: statements.collect(), rollback: Some(MYSQL_ROLLBACK) };
         }
-        let first = [
-            "BEGIN ISOLATION LEVEL READ COMMITTED",
-            SHOW_WARNINGS,
-            "SET LOCAL idle_in_transaction_session_timeout = '1s'",
+        let first = ["BEGIN ISOLATION LEVEL READ COMMITTED", SHOW_WARNINGS];
+        let statements = [idle_limit].into_iter().chain(statements);
+        Script { statements: with_plan_settings(&first, statements), rollback: Some("ROLLBACK") }
+    }
+
+    fn idle_limit(&self, ttl: Option<Duration>) -> Statement {
+        let longest = ttl.map_or(MAX_IDLE_TIME, |ttl| ttl / IDLE_TIME_DIVISOR);
+        let longest = longest.clamp(MIN_IDLE_TIME, MAX_IDLE_TIME);
+        let env = self.env.clone();
+        let postgres = self.postgres;
+        Statement::Deferred(Box::new(move || {
+            let needed = env.time_limit(2 * MIN_IDLE_TIME) / 2;
+            let seconds = needed.min(longest).as_millis().div_ceil(1000);
+            if !postgres {
+                return format!("SET SESSION wait_timeout = {seconds}");
+            }
             // The rows may not fit into the socket's buffer. A backend that is blocked on sending them
             // is not idle, and `statement_timeout` does not interrupt it either.
-            "SET LOCAL tcp_user_timeout = '2s'",
-        ];
-        Script { statements: with_plan_settings(&first, statements), rollback: Some("ROLLBACK") }
+            format!(
+                "SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'; \
+                 SET LOCAL tcp_user_timeout = '{}s'",
+                seconds + 1
+            )
+        }))
     }
 
     /// Ends a transaction with `writes`. Without any, a rollback saves the flush to disk.

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
-use leasehold::{ErrorKind, Lease, Owner, block_on};
-use leasehold_testkit::proxy::Fault;
+use leasehold::{ErrorKind, Lease, Name, Owner, block_on};
+use leasehold_testkit::proxy::{Direction, Fault, Selector};
 
 use super::fixture::{Fixture, LONG_TTL, TIMEOUT, Test, now, report, test};
 
@@ -19,6 +20,7 @@ pub(super) const TESTS: &[Test] = &[
         "batch_of_one_owner_may_exceed_request_timeout",
         batch_of_one_owner_may_exceed_request_timeout,
     ),
+    test("large_replies_do_not_close_the_connection", large_replies_do_not_close_the_connection),
 ];
 
 const LATENCY: Duration = Duration::from_millis(50);
@@ -101,4 +103,15 @@ fn batch_of_one_owner_may_exceed_request_timeout(fixture: &Fixture<'_>) {
         elapsed > leasehold::raw::limits::REQUEST_TIMEOUT,
         "{elapsed:?} is too fast to test the timeout"
     );
+}
+
+/// Together they exceed the 32 MB that Redis buffers for a subscriber.
+fn large_replies_do_not_close_the_connection(fixture: &Fixture<'_>) {
+    let store = fixture.client.store().expect("the client is open");
+    let kv = store.kv().expect("Redis has entries");
+    let name = Name::new("page").expect("a name");
+    block_on(kv.compare_and_set(&name, 0, &vec![b'v'; 60_000], Some(LONG_TTL))).expect("written");
+    block_on(kv.get(&name)).expect("the script is loaded");
+    fixture.proxy.set(Selector::All, Direction::ToClient, Fault::Delay(6 * LATENCY));
+    block_on(try_join_all((0..1000).map(|_| kv.get(&name)))).expect("all are read");
 }

@@ -42,7 +42,8 @@ fn polling_client(url: &str) -> Client {
     let url = leasehold_testkit::backend::redis_url(url);
     let (config, env) =
         (url.config(), leasehold::raw::default_env().expect("create the default environment"));
-    let transport = WithoutPubSub(Standalone::new(Arc::new(TcpConnector::new(url)), &env, &config));
+    let transport =
+        WithoutPubSub(Standalone::new(Arc::new(TcpConnector::new(url, &env)), &env, &config));
     let backend = open(Arc::new(transport), &env, &config);
     Client::from_queue_backend(backend, ClientOptions::default()).expect("create a client")
 }

@@ -20,9 +20,9 @@ const MEMORY: Duration = Duration::from_secs(10);
 
 /// The longest recent response time, and when it was observed.
 #[derive(Default)]
-pub(super) struct Pace(Mutex<(Duration, BootTime)>);
+pub(super) struct Allowance(Mutex<(Duration, BootTime)>);
 
-impl Pace {
+impl Allowance {
     pub(super) fn record(&self, sent: BootTime, now: BootTime) {
         let mut slowest = lock(&self.0);
         if now.since(sent) >= slowest.0 || now.since(slowest.1) > MEMORY {
