@@ -94,11 +94,16 @@ impl Connection {
         })
     }
 
-    /// Sends a pipeline. If the caller gives up on a silent server, the connection is closed.
-    pub(super) async fn send(&self, commands: Vec<Cmd>) -> Result<Vec<Value>> {
+    /// Sends a pipeline. If the caller gives up on a silent server, the connection is closed. A renewal
+    /// never waits in the outbox, behind a burst of other requests.
+    pub(super) async fn send(
+        &self,
+        role: ConnectionRole,
+        commands: Vec<Cmd>,
+    ) -> Result<Vec<Value>> {
         let mut pending =
             Pending { connection: ForkLocal::new(self), sent: self.endpoint.env.now() };
-        let replies = match &self.outbox {
+        let replies = match self.outbox.as_ref().filter(|_| role == ConnectionRole::Requests) {
             Some(outbox) => outbox.send(commands).await,
             None => send_pipeline(&self.redis, &pipeline_of(commands)).await,
         };
@@ -139,7 +144,7 @@ impl Connection {
 
     async fn ping(&self, timeout: Duration) -> bool {
         let env = &self.endpoint.env;
-        let ping = self.send(vec![cmd("PING")]);
+        let ping = self.send(self.role, vec![cmd("PING")]);
         matches!(within_limit(env, timeout, ping).await, Some(Ok(_)))
     }
 

@@ -119,7 +119,7 @@ impl Transport for Standalone {
                 ConnectionRole::Requests => self.requests.get().await?,
                 ConnectionRole::Renewal => self.renewal_connection().await?,
             };
-            let replies = connection.send(commands).await?;
+            let replies = connection.send(role, commands).await?;
             let read_only =
                 replies.iter().any(|reply| Failure::of(reply) == Some(Failure::ReadOnly));
             if read_only && !connection.closed.is_cancelled() {
