@@ -78,7 +78,9 @@ impl RecordBackend for SlowBackend {
         record: &'a Record,
         traffic: Traffic,
     ) -> BoxFuture<'a, Result<Dated<Option<Version>>>> {
-        let (key, expected, json) = (key.clone(), expected.cloned(), record.encode(""));
+        let key = key.clone();
+        let expected = expected.cloned();
+        let json = record.encode("");
         Box::pin(self.send(traffic, move |server| server.write(&key, expected.as_ref(), &json)))
     }
 
