@@ -254,7 +254,7 @@ impl KvStore for SqlStore {
         duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
         Box::pin(async move {
-            let channel = self.db.notifier.address();
+            let channel = self.db.notifier.address_for(duration);
             if !is_listening(channel) {
                 let row = self.read_entry(name).await?;
                 if row.state.version == version {

@@ -4,6 +4,8 @@
 //! `LISTEN` but delivers nothing, so the channel is used only after a test message has arrived.
 //! Until then, and always on MySQL, the client polls with one read-only query for all its waiters.
 
+mod subscription;
+
 use std::collections::{BTreeSet, HashMap};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -11,20 +13,20 @@ use std::time::Duration;
 
 use leasehold_engine::raw::limits::REQUEST_TIMEOUT;
 use leasehold_engine::raw::queue::{AcquireResponse, BackendListener, HandOffNotice, Heartbeat};
-use leasehold_engine::raw::runtime::{run_unless, timeout_at, within_limit};
+use leasehold_engine::raw::runtime::{run_unless, timeout_at};
 use leasehold_engine::raw::sys::lock;
 use leasehold_engine::raw::{AcquireRequest, AttemptId, BootTime};
 use leasehold_engine::{LockMode, Name, Result};
 use lru::LruCache;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
+use self::subscription::Subscription;
 use super::channel::{Channel, is_listening};
 use super::columns::{attempt, number, parse_name};
-use super::connector::{Connector, HostConnection, Role};
+use super::connector::Connector;
 use super::driver::Row;
 use super::pool::Pool;
-use super::request::{Request, Urgency};
-use super::statements::Statements;
+use super::request::Urgency;
 
 /// The polling interval is a tenth of the time since the last new wait, or since a waiter that is near
 /// the head of its queue has moved, within these bounds.
@@ -32,8 +34,6 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(3);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const NEAR_HEAD: u64 = 8;
 const MAX_CONTENDED: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
-const TEST_MESSAGE: &str = "test";
-const TEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay after a subscription could not be started, and between polls of a missing table.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -46,6 +46,8 @@ pub(super) struct Notifier {
     contended: Mutex<LruCache<Name, ()>>,
     state: Mutex<State>,
     new_wait: Notify,
+    /// Ends [`Subscription::Paused`].
+    resume: Notify,
 }
 
 #[derive(Default)]
@@ -55,17 +57,15 @@ struct State {
     /// The entries to poll, each with the last token that was seen and the end of the watch.
     watches: HashMap<Name, (u64, BootTime)>,
     last_new_wait: BootTime,
-    channel_used_at: BootTime,
+    /// When a waiter was last queued or refreshed, or the end of the last watch if that is later.
+    waited_until: BootTime,
     polling: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Default)]
-enum Subscription {
-    #[default]
-    Idle,
-    Starting,
-    Active,
-    Unsupported,
+impl State {
+    fn record_wait(&mut self, until: BootTime) {
+        self.waited_until = self.waited_until.max(until);
+    }
 }
 
 struct Waiter {
@@ -110,14 +110,19 @@ impl Notifier {
             contended: Mutex::new(LruCache::new(MAX_CONTENDED)),
             state: Mutex::new(State { subscription, ..State::default() }),
             new_wait: Notify::new(),
+            resume: Notify::new(),
         })
     }
 
-    /// Returns the [address](Channel) to record with a waiter or a watch.
+    /// Returns the [address](Channel) to record with a waiter.
     pub(super) fn address(&self) -> u64 {
-        let mut state = lock(&self.state);
-        state.channel_used_at = self.connector.env.now();
-        self.own_channel.address(state.subscription == Subscription::Active)
+        self.own_channel.address(lock(&self.state).subscription == Subscription::Active)
+    }
+
+    /// Returns the address to record with a watch. If the client listens, it does so for `duration`.
+    pub(super) fn address_for(&self, duration: Duration) -> u64 {
+        lock(&self.state).record_wait(self.connector.env.now() + duration);
+        self.address()
     }
 
     /// Returns whether this client will never be notified.
@@ -151,7 +156,7 @@ impl Notifier {
                 name: request.name.clone(),
                 mode: request.mode,
                 notified: false,
-                polled: !is_listening(address),
+                polled: !is_listening(address) || state.subscription != Subscription::Active,
                 seq: 0,
                 departures: 0,
                 expires: now + self.connector.env.time_limit(REQUEST_TIMEOUT) + wait.waiter_ttl,
@@ -177,6 +182,7 @@ impl Notifier {
                 continue;
             }
             lock(&self.contended).put(name.clone(), ());
+            state.record_wait(self.connector.env.now());
             if state.waiters.get(attempt_id).is_some_and(|waiter| waiter.polled) {
                 state.last_new_wait = self.connector.env.now();
                 self.start_tasks(&mut state);
@@ -188,15 +194,16 @@ impl Notifier {
     pub(super) fn on_heartbeats(self: &Arc<Self>, heartbeats: &[Heartbeat], address: u64) {
         let mut state = lock(&self.state);
         let now = self.connector.env.now();
+        state.record_wait(now);
+        let must_poll = !is_listening(address) || state.subscription != Subscription::Active;
         for (attempt_id, wait) in heartbeats.iter().flat_map(Heartbeat::options) {
             if let Some(waiter) = state.waiters.get_mut(&attempt_id) {
-                (waiter.polled, waiter.expires) = (
-                    !is_listening(address),
-                    now + self.connector.env.time_limit(REQUEST_TIMEOUT) + wait.waiter_ttl,
-                );
+                waiter.polled = must_poll;
+                waiter.expires =
+                    now + self.connector.env.time_limit(REQUEST_TIMEOUT) + wait.waiter_ttl;
             }
         }
-        if !is_listening(address) {
+        if must_poll {
             self.start_tasks(&mut state);
         }
     }
@@ -266,10 +273,12 @@ impl Notifier {
             self.spawn(Arc::clone(self).poll());
         }
         self.new_wait.notify_one();
-        if state.subscription == Subscription::Idle {
-            state.subscription = Subscription::Starting;
-            self.spawn(Arc::clone(self).subscribe());
+        match state.subscription {
+            Subscription::Idle => self.spawn(Arc::clone(self).subscribe()),
+            Subscription::Paused => self.resume.notify_one(),
+            _ => return,
         }
+        state.subscription = Subscription::Starting;
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -333,7 +342,7 @@ impl Notifier {
         Ok(())
     }
 
-    /// Handles the rows of [`Statements::poll`].
+    /// Handles the rows of `Statements::poll`.
     fn on_polled_locks(&self, rows: &[Row]) {
         let mut departures = HashMap::new();
         for row in rows {
@@ -352,57 +361,6 @@ impl Notifier {
             if has_moved && waiter.seq <= count + NEAR_HEAD {
                 *last_new_wait = self.connector.env.now();
             }
-        }
-    }
-
-    async fn subscribe(self: Arc<Self>) {
-        let next = self.listen().await.unwrap_or(Subscription::Idle);
-        if next == Subscription::Idle && lock(&self.state).subscription == Subscription::Starting {
-            let env = &self.connector.env;
-            env.sleep_until(env.now() + env.jitter(RETRY_DELAY)).await;
-        }
-        let previous = std::mem::replace(&mut lock(&self.state).subscription, next);
-        if let (Subscription::Active, Some(listener)) = (previous, self.listener()) {
-            listener.on_disconnect();
-        }
-    }
-
-    /// Receives notifications until the connection ends or is idle, or the primary changes. Returns the
-    /// next state.
-    async fn listen(&self) -> Option<Subscription> {
-        let Connector { env, sql, .. } = &*self.connector;
-        // With a channel, a watch is a write, which would create the tables.
-        self.pool.read(Urgency::Normal, sql.ping(&sql.tables())).await.ok()?.pop()?;
-        let (sender, mut messages) = mpsc::unbounded_channel();
-        let forward = move |message: Option<&str>| drop(sender.send(message.map(str::to_owned)));
-        let HostConnection { mut connection, host } =
-            self.connector.connect(Role::Requests, Some(Arc::new(forward))).await.ok()?;
-        let listen = Statements::listen(self.own_channel.0);
-        within_limit(env, REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
-        self.pool.query(Request::new(sql.notify(self.own_channel.0, TEST_MESSAGE))).await.ok()?;
-        let Some(test) = within_limit(env, TEST_TIMEOUT, messages.recv()).await else {
-            let url = sql.url.to_string();
-            env.log(move || tracing::info!(%url, "notifications do not arrive; waiters poll"));
-            within_limit(env, REQUEST_TIMEOUT, connection.run(&format!("UN{listen}"))).await;
-            return Some(Subscription::Unsupported);
-        };
-        test??;
-        lock(&self.state).subscription = Subscription::Active;
-        let receive = async {
-            while let Some(message) = messages.recv().await.flatten() {
-                self.dispatch(&message);
-            }
-        };
-        let _ = run_unless(run_unless(self.connector.replaced(host), self.unused()), receive).await;
-        None
-    }
-
-    /// Waits until no request has used the channel for the idle timeout. Waiters use it in heartbeats.
-    async fn unused(&self) {
-        let Connector { env, sql, .. } = &*self.connector;
-        let expiry = || lock(&self.state).channel_used_at + sql.url.idle_timeout;
-        while env.now() < expiry() {
-            env.sleep_until(expiry()).await;
         }
     }
 }

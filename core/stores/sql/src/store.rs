@@ -124,10 +124,11 @@ impl SqlStore {
         Ok(self.db.requests.query(Request::new(drop_all)).await.map(drop)?)
     }
 
-    /// Returns whether PostgreSQL notifies this client. It subscribes when it first has to wait.
+    /// Returns whether PostgreSQL notifies this client, which subscribes when it has to wait. If so, it keeps
+    /// listening for `duration`.
     #[must_use]
-    pub fn is_listening(&self) -> bool {
-        is_listening(self.db.notifier.address())
+    pub fn keep_listening(&self, duration: Duration) -> bool {
+        is_listening(self.db.notifier.address_for(duration))
     }
 
     pub(super) fn sweep_occasionally(&self) {

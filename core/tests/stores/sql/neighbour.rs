@@ -40,6 +40,12 @@ pub(super) fn tests() -> Vec<Test> {
         trial(SqlKind::MariaDb, &[], "session_defaults_are_overridden", defaults_are_overridden),
         trial(SqlKind::MariaDb, &[], "every_read_only_host_is_skipped", read_only_is_skipped),
         trial(SqlKind::MariaDb, &[], "unix_socket_works", unix_socket_works),
+        trial(
+            SqlKind::Postgres,
+            &[],
+            "client_listens_only_while_it_waits",
+            listens_only_while_waiting,
+        ),
         trial(SqlKind::Postgres, &["-k."], "unix_socket_works", unix_socket_works),
     ]
 }
@@ -78,6 +84,33 @@ fn idle_connections_are_closed(server: &SqlServer) {
         use_every_kind_of_connection(&client);
         eventually("all connections are closed", || proxies[0].stats().open() == 0);
     }
+}
+
+/// Each `NOTIFY` of any application wakes all sessions that listen.
+fn listens_only_while_waiting(server: &SqlServer) {
+    let holder = connect(&server.url());
+    let client = connect(&server.url());
+    let sessions_after = |command: &str| {
+        server
+            .connect()
+            .run(&format!("SELECT pid FROM pg_stat_activity WHERE query LIKE '{command} %'"))
+    };
+    let wait_once = || {
+        let lease = acquire(&holder, "awaited", TIMEOUT);
+        std::thread::scope(|scope| {
+            scope.spawn(|| block_on(acquire(&client, "awaited", TIMEOUT).release()));
+            eventually("the client listens", || !sessions_after("LISTEN").is_empty());
+            block_on(lease.release());
+        });
+        eventually("the client stops listening, although it takes free locks", || {
+            block_on(acquire(&client, "free", TIMEOUT).release());
+            sessions_after("LISTEN").is_empty()
+        });
+        sessions_after("UNLISTEN")
+    };
+    let session = wait_once();
+    assert_eq!(session.len(), 1);
+    assert_eq!(wait_once(), session, "the connection is used again");
 }
 
 fn url_limits_all_connections(server: &SqlServer) {

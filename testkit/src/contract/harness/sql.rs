@@ -81,7 +81,7 @@ fn start_listening(store: &SqlStore) {
     leasehold::block_on(store.watch(&name, 0, Duration::ZERO)).expect("a response");
     let is_listening = |_| {
         std::thread::sleep(Duration::from_millis(2));
-        store.is_listening()
+        store.keep_listening(Duration::from_secs(3600))
     };
     assert!((0..10_000).any(is_listening), "the client did not subscribe");
 }
