@@ -7,7 +7,7 @@ use napi_derive::napi;
 
 use crate::{Handle, Payload, Subscription, exit, throw, to_payload};
 
-/// An operation, a lease or a loss listener. The ids count up from 1, so they stay exact.
+/// An operation, a lease or a loss listener. The ids count up from 2, so they stay exact.
 type Id = f64;
 
 #[napi]
@@ -85,11 +85,6 @@ impl IdTable {
     }
 
     #[napi]
-    pub fn notify(&self, operation: Id) -> bool {
-        self.0.notify(operation as u64)
-    }
-
-    #[napi]
     pub fn cancel(&self, operation: Id) {
         self.0.cancel(operation as u64);
     }
@@ -100,8 +95,8 @@ impl IdTable {
     }
 
     #[napi]
-    pub fn take_status(&self, operation: Id) -> Result<&'static str> {
-        Ok(self.take(operation)?.into_status().code())
+    pub fn finish_release(&self, release: Id, lease: Id) -> Result<String> {
+        self.0.finish_release(release as u64, lease as u64).map_err(throw)
     }
 
     #[napi]
@@ -174,11 +169,6 @@ impl IdTable {
     #[napi]
     pub fn forget(&self, lease: Id) {
         self.0.forget(lease as u64);
-    }
-
-    #[napi]
-    pub fn retire(&self, lease: Id) -> Option<String> {
-        self.0.retire(lease as u64)
     }
 
     #[napi]

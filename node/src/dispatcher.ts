@@ -57,6 +57,11 @@ export function dispatchCompletions(): void {
   }
 }
 
+/** Whether the queue will report `operation`. The caller must then wait for it before it yields. */
+function startedPending(operation: Operation): boolean {
+  return operation % 2 === 0;
+}
+
 /**
  * Resolves when `operation` finishes, or when one of `signals` aborts, which cancels it. Usually
  * returns no promise if it has finished already.
@@ -65,7 +70,7 @@ export function awaitDone(
   operation: Operation,
   signals?: readonly AbortSignal[],
 ): Promise<void> | undefined {
-  if (!table.notify(operation)) {
+  if (!startedPending(operation)) {
     return yieldOccasionally();
   }
   return new Promise((resolve) => {
@@ -88,7 +93,7 @@ export function awaitDone(
 
 /** Calls `listener` later, when `operation` has finished, without keeping the process alive. */
 export function onDone(operation: Operation, listener: () => void): void {
-  if (table.notify(operation)) {
+  if (startedPending(operation)) {
     listeners.set(operation, listener);
   } else {
     void Promise.resolve(yieldOccasionally()).then(listener);

@@ -198,11 +198,7 @@ export abstract class LeaseBase implements AsyncDisposable {
   /** @internal */
   takeStatus(release: Operation): ReleaseStatus {
     try {
-      const status = table.takeStatus(release);
-      if (status === "released") {
-        this.native.retire();
-      }
-      return status;
+      return this.native.finishRelease(release);
     } catch (error) {
       throw fromNativeError(error, this.name);
     }

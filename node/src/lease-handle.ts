@@ -6,8 +6,9 @@
  */
 
 import { table } from "./dispatcher.js";
-import type { Handle, LeaseId } from "./native.js";
+import type { Handle, LeaseId, Operation } from "./native.js";
 import { emitWarning } from "./platform.js";
+import type { ReleaseStatus } from "./records.js";
 
 const unreachableParts = new FinalizationRegistry<LeaseId>((id) => table.forget(id));
 const unreachable = new FinalizationRegistry<LeaseId>((id) => {
@@ -50,12 +51,14 @@ export class LeaseHandle {
     return Array.from(table.parts(this.id), (id) => new LeaseHandle(id, unreachableParts));
   }
 
-  /** Removes the entry of a lease that has just been released, if a text can replace it. */
-  retire(): void {
-    const record = table.retire(this.id);
-    if (record !== null) {
-      this.#entry = record;
-      unreachable.unregister(this);
+  /** Returns the status of a finished release, and removes the entry if a text can replace it. */
+  finishRelease(release: Operation): ReleaseStatus {
+    const result = table.finishRelease(release, this.id);
+    if (!result.startsWith("released ")) {
+      return result as ReleaseStatus;
     }
+    this.#entry = result;
+    unreachable.unregister(this);
+    return "released";
   }
 }

@@ -1,6 +1,6 @@
 /** The interface of the native module. The types are documented in bindings/ffi. */
 
-import type { LostReason, ReleaseStatus } from "./records.js";
+import type { LostReason } from "./records.js";
 
 /** Methods that fail throw an `Error` whose message is a `Failure` as JSON. */
 export interface NativeModule {
@@ -39,10 +39,8 @@ export interface IdTable {
     tryOnly: boolean,
   ): Operation;
   ready(subscription: Subscription): Operation;
-  notify(operation: Operation): boolean;
   cancel(operation: Operation): void;
   takeResponse(operation: Operation): Payload;
-  takeStatus(operation: Operation): ReleaseStatus;
   takeLease(operation: Operation): LeaseId | null;
 
   handle(lease: LeaseId): Handle;
@@ -57,7 +55,7 @@ export interface IdTable {
   notifyLost(lease: LeaseId): number;
   release(lease: LeaseId): Operation;
   forget(lease: LeaseId): void;
-  retire(lease: LeaseId): string | null;
+  finishRelease(release: Operation, lease: LeaseId): string;
   restore(record: string): LeaseId;
 }
 

@@ -330,15 +330,14 @@ for (const store of STORES) {
 }
 
 test("a cancel that throws does not prevent other cancellations", async () => {
-  // The native table never throws from cancel(), so the test replaces its methods.
+  // The native table never throws from cancel(), so the test replaces it. Even ids are pending.
   const program = `
     import { once } from "node:events";
     import { createRequire } from "node:module";
     const { awaitDone, table } = createRequire("/")(process.argv[1]);
-    table.notify = () => true;
-    table.cancel = (id) => { if (id === 1) throw new Error("cancel failed"); };
+    table.cancel = (id) => { if (id === 4) throw new Error("cancel failed"); };
     const abort = new AbortController();
-    awaitDone(1, [abort.signal]);
+    awaitDone(4, [abort.signal]);
     const other = awaitDone(2, [abort.signal]);
     const thrown = once(process, "uncaughtException");
     abort.abort();

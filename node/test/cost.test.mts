@@ -21,11 +21,11 @@ async function jsonOf(t: TestContext, work: () => Promise<unknown>): Promise<str
   ];
 }
 
-/** Returns the number of operations and leases that the native module keeps for this thread. */
-function nativeEntries(): number {
+/** Returns the operations and leases that the native module keeps for this thread. */
+function nativeTable() {
   const modules = Object.values(createRequire(import.meta.url).cache);
   const binary = modules.find((module) => module!.filename.endsWith(".node"))!.exports;
-  return binary[Symbol.for("leasehold.dispatcher")].table.size();
+  return binary[Symbol.for("leasehold.dispatcher")].table;
 }
 
 test("a cycle uses no JSON", async (t) => {
@@ -49,6 +49,20 @@ test("a cycle uses no JSON", async (t) => {
   assert.deepEqual(await jsonOf(t, () => cycles(2)), []);
 });
 
+test("a cycle makes four native calls", async (t) => {
+  await using client = connect("memory://");
+  await (await client.acquire("a")).release();
+  const table = nativeTable();
+  // Completions share their call, and the collector may forget the leases of other tests.
+  const ignored = ["constructor", "drain", "anyHeld", "forget"];
+  const names = Object.getOwnPropertyNames(Object.getPrototypeOf(table));
+  const spies = names
+    .filter((name) => !ignored.includes(name))
+    .map((name) => t.mock.method(table, name));
+  await (await client.acquire("a")).release();
+  assert.equal(spies.flatMap((spy) => spy.mock.calls).length, 4);
+});
+
 test("a cycle leaves no entry in the native table", async () => {
   await using client = connect("memory://");
   const cycle = async (): Promise<void> => {
@@ -57,9 +71,9 @@ test("a cycle leaves no entry in the native table", async () => {
     await assert.rejects(client.acquire("a", { signal: AbortSignal.abort() }));
   };
   await cycle();
-  const entries = nativeEntries();
+  const entries = nativeTable().size();
   for (let round = 0; round < 100; round += 1) await cycle();
-  assert.ok(nativeEntries() <= entries, `${nativeEntries()} entries`);
+  assert.ok(nativeTable().size() <= entries, `${nativeTable().size()} entries`);
 });
 
 // Node-API keeps a global handle of at least 16 bytes for each object that it wraps. So does the

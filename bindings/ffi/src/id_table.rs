@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use leasehold::{Error, ErrorKind, Result};
 
 use crate::released_lease::ReleasedLease;
-use crate::{CompletionQueue, LeaseHandle, Operation, Output, lock};
+use crate::{CompletionQueue, LeaseHandle, Operation, Output, ReleaseStatus, lock};
 
 /// The operations and leases of one thread. Dropping it drops them all.
 pub struct IdTable {
@@ -38,16 +38,14 @@ impl IdTable {
     }
 
     /// Keeps `operation` until it is taken or cancelled, and returns its id.
+    ///
+    /// The id is odd if the operation has already finished, which saves the language a call. An even id is
+    /// queued when it finishes.
     pub fn add_operation(&self, operation: Operation) -> u64 {
-        let id = self.next_id();
+        let even_id = self.next_id();
+        let id = if operation.notify(&self.queue, even_id) { even_id } else { even_id + 1 };
         lock(&self.operations).insert(id, operation);
         id
-    }
-
-    /// Queues an operation's id when it finishes. Returns false, and queues nothing, if it has.
-    #[must_use]
-    pub fn notify(&self, id: u64) -> bool {
-        lock(&self.operations).get(&id).is_some_and(|operation| operation.notify(&self.queue, id))
     }
 
     /// Removes a finished operation, and returns its result.
@@ -94,22 +92,31 @@ impl IdTable {
         let _lease = lock(&self.leases).remove(&id);
     }
 
-    /// Removes a released lease, and returns a text for [`restore`](Self::restore). Returns `None`, and
-    /// keeps the lease, if no text can stand for it.
-    #[must_use]
-    pub fn retire(&self, id: u64) -> Option<String> {
-        let record = serde_json::to_string(&self.lease(id).ok()?.to_record()?).ok()?;
-        self.forget(id);
-        Some(record)
+    /// Removes the finished `release` of `lease`, and returns the code of its status.
+    ///
+    /// If the status is `released` and a text can stand for the lease, the lease is retired too. The result is
+    /// then the text for [`restore`](Self::restore), which starts with that code and a space.
+    ///
+    /// # Errors
+    /// Those of [`take`](Self::take).
+    pub fn finish_release(&self, release: u64, lease: u64) -> Result<String> {
+        let status = self.take(release)?.into_status();
+        if matches!(status, ReleaseStatus::Released)
+            && let Some(record) = self.lease(lease)?.to_record()
+        {
+            self.forget(lease);
+            return Ok(record.encode());
+        }
+        Ok(status.code().to_owned())
     }
 
     /// Adds a lease that responds as the retired one did, and returns its id.
     ///
     /// # Errors
-    /// `INTERNAL` if `record` is not from [`retire`](Self::retire).
+    /// `INTERNAL` if `record` is not from [`finish_release`](Self::finish_release).
     pub fn restore(&self, record: &str) -> Result<u64> {
-        let released: ReleasedLease =
-            serde_json::from_str(record).map_err(|_| internal("a lease's record is invalid"))?;
+        let released =
+            ReleasedLease::decode(record).ok_or_else(|| internal("a lease's record is invalid"))?;
         Ok(self.add_lease(LeaseHandle::new(released)))
     }
 
@@ -120,7 +127,7 @@ impl IdTable {
     }
 
     fn next_id(&self) -> u64 {
-        self.last_id.fetch_add(1, Ordering::Relaxed) + 1
+        self.last_id.fetch_add(2, Ordering::Relaxed) + 2
     }
 }
 

@@ -1,15 +1,14 @@
 //! A released lease, as a record that a language can keep without any native memory.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use leasehold::{Error, ErrorKind, Lease, LostReason, Name, Result};
-use serde::{Deserialize, Serialize};
 
-use crate::features::LeaseDetails;
+use crate::features::{LeaseDetails, LockMode};
 use crate::lease::{Acquired, Selection};
 
 /// All that a lease can still tell after its release. Its methods respond as those of `Lease` do.
-#[derive(Serialize, Deserialize)]
 pub(crate) struct ReleasedLease {
     pub(crate) name: String,
     /// The token, or why there is none.
@@ -27,6 +26,48 @@ impl ReleasedLease {
             fencing_token: lease.fencing_token().map_err(|error| error.message().to_owned()),
             details: LeaseDetails::of(lease),
         })
+    }
+
+    /// Returns `released MODE EPOCH OWNER DEGRADED NAME_LENGTH `, the name, and the token or its error.
+    pub(crate) fn encode(&self) -> String {
+        let LeaseDetails { mode, epoch, owner, degraded } = &self.details;
+        let mode = match mode {
+            LockMode::Exclusive => "exclusive",
+            LockMode::Shared => "shared",
+            LockMode::Permits => "permits",
+        };
+        let epoch = epoch.map(|epoch| epoch.to_string()).unwrap_or_default();
+        let owner = owner.as_deref().unwrap_or_default();
+        let token: &dyn Display = match &self.fencing_token {
+            Ok(token) => token,
+            Err(message) => message,
+        };
+        format!(
+            "released {mode} {epoch} {owner} {degraded} {} {}{token}",
+            self.name.len(),
+            self.name
+        )
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        let words: Vec<_> = text.splitn(7, ' ').collect();
+        let ["released", mode, epoch, owner, degraded, name_length, rest] = words[..] else {
+            return None;
+        };
+        let mode = match mode {
+            "exclusive" => LockMode::Exclusive,
+            "shared" => LockMode::Shared,
+            _ => LockMode::Permits,
+        };
+        let details = LeaseDetails {
+            mode,
+            epoch: epoch.parse().ok(),
+            owner: (!owner.is_empty()).then(|| owner.to_owned()),
+            degraded: degraded.parse().ok()?,
+        };
+        let (name, token) = rest.split_at_checked(name_length.parse().ok()?)?;
+        let fencing_token = token.parse().map_err(|_| token.to_owned());
+        Some(Self { name: name.to_owned(), fencing_token, details })
     }
 
     pub(crate) fn fencing_token(&self) -> Result<u64> {

@@ -7,7 +7,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::{Handle, Result, Subscription, from_payload, host, nullable, throw, to_payload};
 
-/// An operation, a lease or a loss listener. The ids count up from 1, so they stay exact.
+/// An operation, a lease or a loss listener. The ids count up from 2, so they stay exact.
 type Id = f64;
 
 #[wasm_bindgen]
@@ -55,10 +55,6 @@ impl IdTable {
         self.add(subscription.0.ready())
     }
 
-    pub fn notify(&self, operation: Id) -> bool {
-        self.0.notify(operation as u64)
-    }
-
     pub fn cancel(&self, operation: Id) {
         self.0.cancel(operation as u64);
     }
@@ -68,9 +64,9 @@ impl IdTable {
         Ok(from_payload(self.take(operation)?.into_response()))
     }
 
-    #[wasm_bindgen(js_name = takeStatus)]
-    pub fn take_status(&self, operation: Id) -> Result<JsValue> {
-        Ok(self.take(operation)?.into_status().code().into())
+    #[wasm_bindgen(js_name = finishRelease)]
+    pub fn finish_release(&self, release: Id, lease: Id) -> Result<String> {
+        self.0.finish_release(release as u64, lease as u64).map_err(throw)
     }
 
     #[wasm_bindgen(js_name = takeLease)]
@@ -138,10 +134,6 @@ impl IdTable {
 
     pub fn forget(&self, lease: Id) {
         self.0.forget(lease as u64);
-    }
-
-    pub fn retire(&self, lease: Id) -> JsValue {
-        nullable(self.0.retire(lease as u64))
     }
 
     pub fn restore(&self, record: &str) -> Result<Id> {

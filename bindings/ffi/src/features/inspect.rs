@@ -17,8 +17,7 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
 
 /// How a lock is held.
 #[apply(record)]
-#[derive(serde::Deserialize)]
-pub(super) enum LockMode {
+pub(crate) enum LockMode {
     /// By one holder.
     Exclusive,
     /// Together with other readers, but no writer.

@@ -113,16 +113,15 @@ impl LostReason {
 
 /// The properties of a single lease that have no getter.
 #[apply(record)]
-#[derive(serde::Deserialize)]
 #[schemars(extend("internal" = true))]
 pub(crate) struct LeaseDetails {
-    mode: LockMode,
+    pub(crate) mode: LockMode,
     /// For a read lease, at least the previous writer's fencing token, and below the next one's.
-    epoch: Option<u64>,
+    pub(crate) epoch: Option<u64>,
     /// The owner's id, in hexadecimal.
-    owner: Option<String>,
+    pub(crate) owner: Option<String>,
     /// Whether the lease was granted without the store.
-    degraded: bool,
+    pub(crate) degraded: bool,
 }
 
 impl LeaseDetails {

@@ -7,6 +7,7 @@
 
 use crate::message::Visitor;
 
+pub(crate) use inspect::LockMode;
 pub(crate) use lease::LeaseDetails;
 pub use lease::ReleaseStatus;
 pub use lock::LockCall;
