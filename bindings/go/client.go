@@ -10,7 +10,7 @@ import (
 	"leasehold/internal/native"
 )
 
-// Client is a connection to one store. Share it, because it merges the requests of its goroutines.
+// Client is a connection to one store. Share it, because its goroutines then share connections.
 type Client struct{ admin }
 
 // Config has the settings of a client. The zero value of each field stands for its default.

@@ -9,6 +9,7 @@
 
 mod injected_bugs;
 mod redis;
+mod redis_shortcuts;
 
 use std::cell::Cell;
 use std::ops::Range;

@@ -4,6 +4,7 @@
 
 use std::alloc::System;
 use std::process::Command;
+use std::time::Duration;
 
 use leasehold::{Client, block_on};
 use leasehold_testkit::backend::queued_together;
@@ -21,7 +22,7 @@ const CHILD_ENV: &str = "LEASEHOLD_TEST_COST";
 const CYCLES: usize = 1000;
 
 const CASES: &[Case<fn()>] =
-    cases![a_cycle_in_memory, a_cycle_on_redis, concurrent_cycles_on_redis];
+    cases![a_cycle_in_memory, a_cycle_on_redis, a_renewal_on_redis, concurrent_cycles_on_redis];
 
 /// Runs one case and returns true if this process is a test's child.
 pub(crate) fn run_as_child() -> bool {
@@ -74,10 +75,7 @@ fn a_cycle_on_redis() {
     let allocations = run_cycles(&client, "order");
 
     let stats = server.admin(&["INFO", "stats"]).text();
-    let per_cycle = |field: &str| {
-        let value = stats.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-        value.and_then(|text| text.parse::<usize>().ok()).expect("a number") / CYCLES
-    };
+    let per_cycle = |field| statistic(&stats, field) / CYCLES;
     assert_eq!(per_cycle("total_commands_processed"), 9, "with the two script calls");
     // The holder's record contains the host's name.
     let bytes =
@@ -85,24 +83,47 @@ fn a_cycle_on_redis() {
     assert!(bytes <= 880 && allocations <= 52, "{bytes} bytes and {allocations} allocations");
 }
 
-/// 64 tasks, each on a lock of its own.
+fn statistic(info: &str, field: &str) -> usize {
+    let value = info.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    value.and_then(|text| text.parse().ok()).expect("a number")
+}
+
+/// Returns by how much `work` raises one of the server's counters of requests.
+fn count<T>(server: &RedisServer, field: &str, work: impl FnOnce() -> T) -> usize {
+    let mut admin = server.connect(Duration::from_secs(20)).expect("a connection");
+    let mut read = || statistic(&admin.query(&["INFO", "stats"]).expect("a reply").text(), field);
+    let before = read();
+    work();
+    // One INFO is counted too.
+    read() - before - 1
+}
+
+fn a_renewal_on_redis() {
+    const TTL: Duration = Duration::from_secs(3600);
+    let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis)).expect("a server");
+    let client = leasehold::connect(&server.url()).expect("a client");
+    let commands = || {
+        let lease = client.lock("order").ttl(TTL).acquire_blocking().expect("granted");
+        let renewal = count(&server, "total_commands_processed", || block_on(lease.extend(TTL)));
+        let release = count(&server, "total_commands_processed", || block_on(lease.release()));
+        [renewal, release]
+    };
+    // The first rounds connect, and load the scripts.
+    assert_eq!((0..5).map(|_| commands()).min(), Some([5, 3]));
+}
+
+/// 16 tasks, each on a lock of its own, share one write for their acquires and one for their releases.
 fn concurrent_cycles_on_redis() {
     let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis)).expect("a server");
     let client = leasehold::connect(&server.url()).expect("a client");
-    let counts = || {
-        server.reset_stats();
-        let locks: Vec<_> = (0..64).map(|index| client.lock(format!("order:{index}"))).collect();
+    let cycles = || {
+        let locks: Vec<_> = (0..16).map(|index| client.lock(format!("order:{index}"))).collect();
         let leases = queued_together(locks.into_iter().map(|lock| lock.acquire()));
         queued_together(leases.iter().map(|lease| lease.as_ref().expect("granted").release()));
-        let mut stats = server.commandstats();
-        stats.retain(|command, _| !command.starts_with("config"));
-        stats
-            .into_iter()
-            .map(|(command, (calls, _))| format!("{calls} {command}"))
-            .collect::<Vec<_>>()
     };
-    // The first round connects, loads the script and probes the server.
-    counts();
-    counts();
-    assert_eq!(counts(), ["1 del", "2 evalsha", "1 exists", "1 mget", "192 set", "1 time"]);
+    cycles();
+    // The `redis` crate writes as soon as it has 8 KiB.
+    let reads = count(&server, "total_reads_processed", cycles);
+    assert!(reads <= 3, "{reads} reads");
+    assert_eq!(count(&server, "total_commands_processed", cycles), 16 * 9);
 }

@@ -39,32 +39,6 @@ impl<'r> StoreSut<'r> {
         Self { clients: &[ClientId::First], ..self }
     }
 
-    /// Sends acquires and releases from one client at the same time, and returns their outcomes.
-    ///
-    /// # Panics
-    /// If one is another operation.
-    pub fn apply_together(&self, ops: &[Op]) -> Vec<Outcome> {
-        let store = self.harness.store(self.clients[0]);
-        let send = async |op: &Op| {
-            let outcome = match op {
-                Op::Acquire(requests, mode) => {
-                    let requests: Vec<_> = requests.iter().map(acquire_request).collect();
-                    store.acquire(&requests, *mode).await.map(Outcome::Acquire)
-                }
-                Op::Release { name, attempt, tombstone_ttl } => {
-                    let lease = lease_ref(*name, *attempt, LockMode::Exclusive, Duration::ZERO);
-                    store
-                        .release(&[lease], *tombstone_ttl)
-                        .await
-                        .map(|all| Outcome::Release(all[0]))
-                }
-                _ => panic!("{op:?} is neither an acquire nor a release"),
-            };
-            outcome.unwrap_or_else(|error| error_outcome(&error))
-        };
-        self.drive(futures_util::future::join_all(ops.iter().map(send)))
-    }
-
     fn drive<T>(&self, request: impl Future<Output = T>) -> T {
         let mut value = None;
         {

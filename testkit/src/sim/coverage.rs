@@ -13,8 +13,6 @@ pub(crate) struct Coverage {
     grants: BTreeMap<&'static str, u64>,
     /// The number of times that a grant was checked against a non-empty queue.
     pub(crate) fairness_checks: u64,
-    /// The number of script calls that were merged from those of several locks.
-    pub(crate) merged_calls: u64,
 }
 
 impl Coverage {
@@ -34,7 +32,6 @@ impl Coverage {
             *self.grants.entry(label).or_default() += count;
         }
         self.fairness_checks += other.fairness_checks;
-        self.merged_calls += other.merged_calls;
     }
 
     /// Returns the number of fault classes that occurred. Drift and fragmentation are excluded,
@@ -70,7 +67,6 @@ impl fmt::Display for Coverage {
         let grants: Vec<_> =
             self.grants.iter().map(|(label, count)| format!("{count} {label}")).collect();
         let (grants, checks) = (grants.join(", "), self.fairness_checks);
-        write!(f, "\ngrants: {grants}; {checks} checks against the queue order")?;
-        write!(f, "; {} merged calls", self.merged_calls)
+        write!(f, "\ngrants: {grants}; {checks} checks against the queue order")
     }
 }

@@ -190,7 +190,6 @@ mod tests {
     #[test]
     fn checker_sees_queued_waiters() {
         assert!((1..=5).any(|seed| run(seed, false).result.coverage.fairness_checks > 0));
-        assert!((1..=20).any(|seed| run(seed, false).result.coverage.merged_calls > 0));
     }
 
     #[test]

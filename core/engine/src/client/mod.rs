@@ -232,7 +232,7 @@ impl Client {
 
     /// Checks the store for settings that break locks, and returns the findings, most severe first.
     ///
-    /// It writes no data, creates no tables, and takes at most 30 s. A store that cannot be reached
+    /// It changes no lock, creates no tables, and takes at most 30 s. A store that cannot be reached
     /// or rejects the client is a finding, not an error. `docs/operations/doctor.md` lists the checks.
     ///
     /// # Errors

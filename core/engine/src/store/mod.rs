@@ -165,7 +165,7 @@ pub trait Store: Send + Sync {
     /// Checks that the store responds.
     fn ping(&self) -> BoxFuture<'_, Result<()>>;
 
-    /// Adds the problems of the store's configuration to `findings`, without writing any data. An
+    /// Adds the problems of the store's configuration to `findings`, without changing any lock. An
     /// error ends the checks, and becomes a finding too. By default, it only checks for a response.
     fn diagnose<'a>(&'a self, _findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
         self.ping()

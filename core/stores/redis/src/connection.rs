@@ -19,8 +19,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::ConnectionRole;
 use super::endpoint::Endpoint;
 use super::liveness::Activity;
-use super::outbox::{Outbox, pipeline_of, send_pipeline};
-use super::sharding::ShardingProbe;
+use super::outbox::{Outbox, send_pipeline};
 
 /// A connection counts as dead if a request is given up after a silence with this floor.
 const REQUEST_SILENCE: Duration = Duration::from_millis(1500);
@@ -50,8 +49,7 @@ pub(super) fn describe(error: &RedisError) -> String {
 }
 
 impl Connection {
-    /// Runs `driver`, the connection's I/O, until `closed` is cancelled. With a `probe`, calls are merged
-    /// if that allows it.
+    /// Runs `driver`, the connection's I/O, until `closed` is cancelled.
     pub(super) fn start(
         endpoint: &Arc<Endpoint>,
         role: ConnectionRole,
@@ -59,12 +57,11 @@ impl Connection {
         driver: impl Future<Output = ()> + Send + 'static,
         activity: Arc<Mutex<Activity>>,
         closed: CancellationToken,
-        probe: Option<ShardingProbe>,
     ) -> Self {
         let close_on_exit = closed.clone().drop_guard();
         let driver = run_unless(closed.clone().cancelled_owned(), driver);
         let outbox = (role == ConnectionRole::Requests)
-            .then(|| Outbox::new(Arc::clone(endpoint), redis.clone(), probe));
+            .then(|| Outbox::new(endpoint.env.clone(), redis.clone()));
         let (outbox, writer) = outbox.unzip();
         endpoint.spawn(role, async move {
             let _close_on_exit = close_on_exit;
@@ -105,7 +102,7 @@ impl Connection {
             Pending { connection: ForkLocal::new(self), sent: self.endpoint.env.now() };
         let replies = match self.outbox.as_ref().filter(|_| role == ConnectionRole::Requests) {
             Some(outbox) => outbox.send(commands).await,
-            None => send_pipeline(&self.redis, &pipeline_of(commands)).await,
+            None => send_pipeline(&self.redis, commands).await,
         };
         if replies.is_ok() {
             self.endpoint.env.record_response(pending.sent);

@@ -136,12 +136,6 @@ pub(super) fn unavailable_reply(error: &Error) -> Value {
     redis::parse_redis_value(reply.as_bytes()).unwrap_or_default()
 }
 
-/// Returns a reply that makes a script's caller send it again, with its source.
-#[cfg(feature = "native")]
-pub(super) fn no_script_reply() -> Value {
-    redis::parse_redis_value(b"-NOSCRIPT the call must be repeated\r\n").unwrap_or_default()
-}
-
 /// Turns an error reply into an error.
 pub(super) fn check(reply: Value) -> Result<Value> {
     match reply {

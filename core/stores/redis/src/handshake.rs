@@ -16,7 +16,6 @@ use super::endpoint::Endpoint;
 use super::error::{Failure, server_error};
 use super::liveness::{Activity, Monitored};
 use super::reply_limit::ReplyLimit;
-use super::sharding::ShardingProbe;
 use super::{ConnectionRole, Protocol, RedisConfig, ServerMode, Subscriber};
 
 /// Requests are queued in the order of their first poll, so the queue must not fill up.
@@ -107,19 +106,8 @@ impl Handshake<'_> {
         let opened = MultiplexedConnection::new_with_config(&info, stream, options).await;
         let (mut redis, driver) =
             opened.map_err(|error| self.rejection(&lock(&activity).explain(error)))?;
-        // Only a queue store's request connection has a subscription, and none behind most proxies.
-        let may_merge = self.endpoint.config.mode == ServerMode::Standalone;
-        let probe =
-            subscription.filter(|_| may_merge).map(|(channel, _)| ShardingProbe::new(channel));
-        let connection = Connection::start(
-            self.endpoint,
-            self.role,
-            redis.clone(),
-            driver,
-            activity,
-            closed,
-            probe,
-        );
+        let connection =
+            Connection::start(self.endpoint, self.role, redis.clone(), driver, activity, closed);
 
         let sent = env.now();
         let pipeline = self.commands(protocol, subscription);

@@ -7,10 +7,12 @@
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
+use std::io::Write;
 
 use leasehold_engine::raw::AttemptId;
 use leasehold_engine::{Error, Name, Owner, Result};
 use once_cell::race::OnceBox;
+use redis::{RedisWrite, ToRedisArgs};
 use smallvec::SmallVec;
 
 use super::{Dialect, RedisConfig, ServerMode};
@@ -51,6 +53,16 @@ pub(crate) struct Key<'a>(SmallVec<[&'a str; 9]>);
 impl<'a> Key<'a> {
     fn new<const N: usize>(parts: [&'a str; N]) -> Self {
         Self(SmallVec::from_slice(&parts))
+    }
+}
+
+impl ToRedisArgs for Key<'_> {
+    fn write_redis_args<W: RedisWrite + ?Sized>(&self, out: &mut W) {
+        let mut argument = out.writer_for_next_arg();
+        for part in &self.0 {
+            // The command is in memory, so a write cannot fail.
+            let _ = argument.write_all(part.as_bytes());
+        }
     }
 }
 

@@ -27,8 +27,6 @@ mod keys;
 mod kv;
 #[cfg(feature = "native")]
 mod liveness;
-#[cfg(feature = "native")]
-mod merge;
 mod notify;
 #[cfg(feature = "native")]
 mod outbox;
@@ -41,7 +39,6 @@ mod reply_limit;
 mod scripts;
 #[cfg(feature = "native")]
 mod sentinel;
-#[cfg(feature = "native")]
 mod sharding;
 #[cfg(feature = "native")]
 mod standalone;

@@ -1,7 +1,6 @@
 //! Assembles the Lua scripts, and calls them by their SHA-1.
 
-use std::fmt::Display;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use leasehold_engine::Result;
 use redis::{Arg, Cmd, RedisWrite, ToRedisArgs, Value};
@@ -10,24 +9,27 @@ use super::error::Failure;
 use super::transport::send_idempotent;
 use super::{ConnectionRole, RedisConfig, Transport};
 
-/// The expression that reads the clock in `clock.lua`.
+/// The expression with which the scripts read the clock.
 const SERVER_CLOCK: &str = "redis.call('TIME')";
+
+/// Joins files of the directory `lua` that is beside the calling module.
+macro_rules! lua {
+    ($($name:literal),+) => { concat!($(include_str!(concat!("lua/", $name, ".lua"))),+) };
+}
+#[cfg(feature = "native")]
+pub(crate) use lua;
 
 /// One script.
 pub(crate) struct Script {
     name: &'static str,
-    source: Arc<Source>,
+    source: String,
+    /// Computed on first use, because an edge worker creates a client for each request.
+    sha: OnceLock<String>,
     /// Whether a call may be repeated after a lost connection without the caller's knowledge.
     resend: bool,
 }
 
-struct Source {
-    text: String,
-    /// Computed on first use, because an edge worker creates a client for each request.
-    sha: OnceLock<String>,
-}
-
-/// The scripts for one configuration. The first three are the operations of `batch.lua`.
+/// The scripts for one configuration.
 pub(super) struct Scripts {
     pub(super) acquire: Script,
     pub(super) convert: Script,
@@ -47,58 +49,49 @@ pub(super) struct Scripts {
 
 impl Scripts {
     pub(super) fn new(config: &RedisConfig) -> Self {
-        let clock = config.clock.unwrap_or(SERVER_CLOCK);
-        let clock = include_str!("lua/clock.lua").replace(SERVER_CLOCK, clock);
-        let common = [include_str!("lua/common.lua"), &clock].concat();
+        let with_clock =
+            |source: &str| source.replace(SERVER_CLOCK, config.clock.unwrap_or(SERVER_CLOCK));
         let layout = config.dialect.layout();
-        let dual = config.dual.map_or("", |it| it.name());
+        let dual = config.dual.map_or("none", |dual| dual.name());
         let dual_layout = config.dual.map_or("false".to_owned(), |it| format!("'{}'", it.layout()));
         let settings =
             format!("local LAYOUT, DUAL, DUAL_LAYOUT = '{layout}', '{dual}', {dual_layout}\n");
-        let holders =
-            [&settings, include_str!("lua/layouts.lua"), include_str!("lua/holders.lua")].concat();
-        let queue = [&holders, include_str!("lua/queue.lua")].concat();
-        let capacity = [&queue, include_str!("lua/capacity.lua")].concat();
-        let kv = include_str!("lua/kv.lua");
-        // The early returns know only the plain layout.
-        let early = |source| if layout == "string" && dual.is_empty() { source } else { "" };
-        let acquire = [&capacity, include_str!("lua/acquire.lua")].concat();
-        let batch = [
-            include_str!("lua/common.lua"),
-            include_str!("lua/batch.lua"),
-            early(include_str!("lua/release_last.lua")),
-            &clock,
-            early(include_str!("lua/acquire_free.lua")),
-            &acquire,
-            include_str!("lua/release.lua"),
-            include_str!("lua/batch_general.lua"),
-        ];
-        let batch = Script::new("acquire", &batch, false);
-        let operation = |name, resend| Script { name, source: Arc::clone(&batch.source), resend };
-        macro_rules! script {
-            ($name:literal, $library:expr, resend: $resend:literal) => {
-                Script::new(
-                    $name,
-                    &[&common, $library, include_str!(concat!("lua/", $name, ".lua"))],
-                    $resend,
-                )
-            };
-        }
+
+        let prelude = lua!("prelude");
+        let common = with_clock(lua!("common", "clock"));
+        let sets = [&common, lua!("expiring_set")].concat();
+        let holders = [&sets, &settings, lua!("layouts", "holders")].concat();
+        let queue = [&holders, lua!("queue")].concat();
+        let acquire = [&queue, lua!("capacity", "acquire")].concat();
+
+        // The shortcuts know only the plain layout.
+        let is_plain = layout == "string" && config.dual.is_none();
+        let shortcuts = |source| if is_plain { with_clock(source) } else { String::new() };
+        let early_acquire = shortcuts(lua!("shortcuts/acquire_free", "shortcuts/join_exclusive"));
+        let early_release =
+            shortcuts(lua!("shortcuts/release_thin", "shortcuts/hand_off_exclusive"));
+        let early_renew = shortcuts(lua!("shortcuts/renew_thin"));
         Self {
-            acquire: operation("acquire", false),
-            convert: operation("convert", false),
-            release: operation("release", true),
-            acquire_all: script!("acquire_all", &acquire, resend: false),
-            heartbeat: script!("heartbeat", &queue, resend: true),
-            renew: script!("renew", &holders, resend: true),
-            transfer: script!("transfer", &queue, resend: true),
-            force_release: script!("force_release", &queue, resend: false),
-            resize: script!("resize", &capacity, resend: false),
-            inspect: script!("inspect", &queue, resend: true),
-            record_wait: script!("record_wait", "", resend: true),
-            rate_limit: script!("rate_limit", "", resend: false),
-            kv_cas: script!("kv_cas", kv, resend: false),
-            kv_watch: script!("kv_watch", kv, resend: true),
+            acquire: Script::new(
+                "acquire",
+                &[prelude, &early_acquire, &acquire, lua!("acquire_one")],
+            ),
+            convert: Script::new("convert", &[prelude, &acquire, lua!("acquire_one")]),
+            release: Script::idempotent(
+                "release",
+                &[prelude, &early_release, &queue, lua!("release")],
+            ),
+            acquire_all: Script::new("acquire_all", &[prelude, &acquire, lua!("acquire_all")]),
+            heartbeat: Script::idempotent("heartbeat", &[prelude, &queue, lua!("heartbeat")]),
+            renew: Script::idempotent("renew", &[prelude, &early_renew, &holders, lua!("renew")]),
+            transfer: Script::idempotent("transfer", &[prelude, &queue, lua!("transfer")]),
+            force_release: Script::new("force_release", &[prelude, &queue, lua!("force_release")]),
+            resize: Script::new("resize", &[prelude, &queue, lua!("capacity", "resize")]),
+            inspect: Script::idempotent("inspect", &[prelude, &queue, lua!("inspect")]),
+            record_wait: Script::idempotent("record_wait", &[prelude, &sets, lua!("record_wait")]),
+            rate_limit: Script::new("rate_limit", &[prelude, &common, lua!("rate_limit")]),
+            kv_cas: Script::new("kv_cas", &[prelude, &sets, lua!("kv", "kv_cas")]),
+            kv_watch: Script::idempotent("kv_watch", &[prelude, &sets, lua!("kv", "kv_watch")]),
         }
     }
 }
@@ -111,10 +104,10 @@ pub(crate) struct Invocation {
 }
 
 impl Invocation {
-    pub(crate) fn new(keys: impl IntoIterator<Item = impl Display>) -> Self {
+    pub(crate) fn new(keys: impl IntoIterator<Item = impl ToRedisArgs>) -> Self {
         // Enough for an acquire, unless its name or note is long.
         let mut args = Cmd::with_capacity(24, 512);
-        keys.into_iter().for_each(|key| args.write_arg_fmt(key));
+        keys.into_iter().for_each(|key| key.write_redis_args(&mut args));
         let key_count = args.args_iter().len();
         Self { key_count, args }
     }
@@ -124,13 +117,22 @@ impl Invocation {
         self.args.arg(arg);
         self
     }
+}
 
-    fn args(&self) -> impl Iterator<Item = &[u8]> {
-        self.args.args_iter().filter_map(|arg| match arg {
-            Arg::Simple(bytes) => Some(bytes),
-            _ => None,
-        })
-    }
+fn arguments(command: &Cmd) -> impl Iterator<Item = &[u8]> {
+    command.args_iter().filter_map(|arg| match arg {
+        Arg::Simple(bytes) => Some(bytes),
+        _ => None,
+    })
+}
+
+/// Returns the name of the script that `command` calls.
+#[cfg(feature = "native")]
+pub(super) fn script_name(command: &Cmd) -> Option<&[u8]> {
+    let mut args = arguments(command);
+    args.next().filter(|name| name.starts_with(b"EVAL"))?;
+    let key_count = std::str::from_utf8(args.nth(1)?).ok()?.parse().ok()?;
+    args.nth(key_count)
 }
 
 /// The replies to a batch of calls. Error replies are values.
@@ -141,18 +143,22 @@ pub(crate) struct Replies {
 }
 
 impl Script {
-    pub(crate) fn new(name: &'static str, parts: &[&str], resend: bool) -> Self {
-        let source = Source { text: parts.concat(), sha: OnceLock::new() };
-        Self { name, source: Arc::new(source), resend }
+    fn new(name: &'static str, parts: &[&str]) -> Self {
+        Self { name, source: parts.concat(), sha: OnceLock::new(), resend: false }
+    }
+
+    /// Creates a script whose calls are sent again after a lost connection.
+    pub(crate) fn idempotent(name: &'static str, parts: &[&str]) -> Self {
+        Self { resend: true, ..Self::new(name, parts) }
     }
 
     fn sha(&self) -> &String {
-        self.source.sha.get_or_init(|| redis::Script::new(&self.source.text).get_hash().to_owned())
+        self.sha.get_or_init(|| redis::Script::new(&self.source).get_hash().to_owned())
     }
 
     /// Calls the script once per invocation, in one pipeline.
     ///
-    /// Separate calls keep each one in one cluster slot. The connection merges them where that is safe.
+    /// Separate calls keep each one in one cluster slot.
     pub(crate) async fn call_each(
         &self,
         transport: &dyn Transport,
@@ -209,9 +215,9 @@ impl Script {
 
     fn command(&self, invocation: &Invocation, with_source: bool) -> Cmd {
         let (command, script) =
-            if with_source { ("EVAL", &self.source.text) } else { ("EVALSHA", self.sha()) };
+            if with_source { ("EVAL", &self.source) } else { ("EVALSHA", self.sha()) };
         let mut cmd = Cmd::with_capacity(4 + invocation.args.args_iter().len(), 512);
-        let mut args = invocation.args();
+        let mut args = arguments(&invocation.args);
         cmd.arg((command, script, invocation.key_count));
         args.by_ref().take(invocation.key_count).for_each(|key| cmd.write_arg(key));
         cmd.arg(self.name);

@@ -26,6 +26,7 @@ use super::keys::KeyLayout;
 use super::notify::Notifications;
 use super::replication::Replicated;
 use super::scripts::{Invocation, Scripts};
+use super::sharding::check_sharding;
 use super::transport::query;
 use super::{ConnectionRole, Dialect, Protocol, PubSub, RedisConfig, ServerMode, Transport};
 
@@ -433,7 +434,16 @@ impl QueueBackend for RedisStore {
             let name = diagnose::unused_name(&self.env)?;
             let keys: Vec<_> = self.keys.script_keys(&name).map(|key| key.to_string()).collect();
             let scripts = diagnose::ScriptSet::Queue(&self.channel);
-            diagnose::check_scripts(&*self.transport, &keys, scripts, findings).await
+            let earlier_findings = findings.len();
+            diagnose::check_scripts(&*self.transport, &keys, scripts, findings).await?;
+            let may_run_scripts = findings.len() == earlier_findings;
+            self.negotiate(None).await?;
+            if may_run_scripts && self.capabilities().max_atomic_batch > 1 {
+                findings.extend(
+                    check_sharding(&*self.transport, &self.env, &self.config.prefix).await?,
+                );
+            }
+            Ok(())
         })
     }
 

@@ -1,11 +1,12 @@
 //! Runs histories against the production Lua scripts on a simulated Redis server.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use leasehold::raw::queue::AcquireResponse;
-use leasehold::raw::{BatchMode, CurrentHolder, QueueOptions, RenewResponse, ResizeResponse};
+use leasehold::raw::{
+    BatchMode, CurrentHolder, QueueOptions, RenewResponse, ResizeResponse, Timestamp,
+};
 use leasehold::{ForceReleaseResult, LockMode, LostReason};
 use leasehold_testkit::contract::{SimRedisHarness, StoreHarness};
 use leasehold_testkit::model::{
@@ -17,53 +18,59 @@ use super::{STEPS, for_each_mix};
 
 #[test]
 fn redis_store_matches_state_machine() {
-    for_each_mix("Redis", STEPS, |history| {
-        let history = adapt_for_redis(history);
-        let harness = SimRedisHarness::new(1);
-        let expected = run_history(&mut RulesSut::default(), &history)?;
-        let actual =
-            run_history(&mut StoreSut::new(&harness, RulesSut::default().timestamp()), &history)?;
-        check_equivalent_traces(&history, &actual, &expected)?;
-        // A waiter can live for a day, and so does the record of a resize.
-        harness.advance(Duration::from_secs(26 * 3600));
-        let keys = keys_of_names(&harness);
-        if keys.is_empty() { Ok(()) } else { Err(format!("leaked keys: {keys:?}")) }
+    for_each_mix("Redis", STEPS, |history| check_history(&SimRedisHarness::new(1), history, &[]));
+}
+
+/// The clock offsets of the nodes between which a lock moves, in milliseconds.
+pub(super) const CLOCK_OFFSETS: &[u64] = &[10_000, 0, 300_000, 299_900, 40, 7_200_000, 500];
+
+#[test]
+fn migrations_between_clocks_change_nothing() {
+    for_each_mix("migrating Redis", STEPS, |history| {
+        check_history(&SimRedisHarness::new(1), history, CLOCK_OFFSETS)
     });
 }
 
-/// Consecutive acquires and releases are sent at once, so that the connection merges them.
-#[test]
-fn merged_calls_equal_single_calls() {
-    let saved_requests = AtomicUsize::new(0);
-    let is_mergeable =
-        |op: &Op| matches!(op, Op::Acquire(_, BatchMode::Independent) | Op::Release { .. });
-    for_each_mix("merged Redis", STEPS, |history| {
-        let harnesses = [SimRedisHarness::new(1), SimRedisHarness::new(1)];
-        let [mut merged, mut single] = harnesses.each_ref().map(|harness| {
-            let store = StoreSut::new(harness, RulesSut::default().timestamp()).with_one_client();
-            // These load the script, and make the connection probe its server.
-            let release = |name| Op::Release { name, attempt: 0, tombstone_ttl: None };
-            store.apply_together(&[release(0), release(1)]);
-            store
-        });
-        let history = adapt_for_redis(history);
-        for ops in history.chunk_by(|first, second| is_mergeable(first) && is_mergeable(second)) {
-            let expected: Vec<_> = ops.iter().map(|op| single.apply(op, None)).collect();
-            let actual = match ops {
-                [op] => vec![merged.apply(op, None)],
-                _ => merged.apply_together(ops),
-            };
-            let actual = (actual, [0, 1].map(|name| merged.snapshot(name)));
-            let expected = (expected, [0, 1].map(|name| single.snapshot(name)));
-            if actual != expected {
-                return Err(format!("{ops:?}: merged: {actual:?}\n  single: {expected:?}"));
-            }
+/// Checks a history against the specification and the state machine. Before each step, the keys migrate to
+/// the next of `clock_offsets`, if there are any.
+pub(super) fn check_history(
+    harness: &SimRedisHarness,
+    history: &[Op],
+    clock_offsets: &[u64],
+) -> Result<(), String> {
+    let history = adapt_for_redis(history);
+    let expected = run_history(&mut RulesSut::default(), &history)?;
+    let store = StoreSut::new(harness, RulesSut::default().timestamp());
+    let clock_offsets = clock_offsets.iter().cycle();
+    let actual = run_history(&mut Migrating { harness, store, clock_offsets }, &history)?;
+    check_equivalent_traces(&history, &actual, &expected)?;
+    // A waiter can live for a day, and so does the record of a resize.
+    harness.advance(Duration::from_secs(26 * 3600));
+    let keys = keys_of_names(harness);
+    if keys.is_empty() { Ok(()) } else { Err(format!("leaked keys: {keys:?}")) }
+}
+
+struct Migrating<'a> {
+    harness: &'a SimRedisHarness,
+    store: StoreSut<'a>,
+    clock_offsets: std::iter::Cycle<std::slice::Iter<'a, u64>>,
+}
+
+impl SystemUnderTest for Migrating<'_> {
+    fn apply(&mut self, op: &Op, expected: Option<u64>) -> Outcome {
+        if let Some(offset) = self.clock_offsets.next() {
+            self.harness.migrate(Duration::from_millis(*offset));
         }
-        let [merged, single] = harnesses.each_ref().map(SimRedisHarness::request_count);
-        saved_requests.fetch_add(single.saturating_sub(merged), Ordering::Relaxed);
-        Ok(())
-    });
-    assert!(saved_requests.into_inner() > 100, "too few calls were merged");
+        self.store.apply(op, expected)
+    }
+
+    fn snapshot(&mut self, name: usize) -> LockSnapshot {
+        self.store.snapshot(name)
+    }
+
+    fn timestamp(&self) -> Timestamp {
+        self.store.timestamp()
+    }
 }
 
 /// Covers a full queue of expired waiters that a new waiter replaces, and a sole waiter that is

@@ -22,7 +22,7 @@ pub(super) const CASES: &[Case<fn() -> Outcome>] = cases![
     hanging_node_fails_only_its_own_renewals,
     migration_does_not_interrupt_a_script,
     stuck_slot_fails_only_its_own_heartbeats_and_releases,
-    migration_to_a_clock_that_is_ahead_ends_nothing,
+    migration_between_clocks_ends_nothing,
     operations_span_all_nodes,
     each_node_waits_for_its_own_replica,
     discovered_nodes_use_tls,
@@ -154,9 +154,14 @@ fn stuck_slot_fails_only_its_own_heartbeats_and_releases() -> Outcome {
 }
 
 /// A key migrates with its remaining time, but the times in its value stay as they are.
-fn migration_to_a_clock_that_is_ahead_ends_nothing() -> Outcome {
+fn migration_between_clocks_ends_nothing() -> Outcome {
+    let offset = 2 * LONG_TTL.as_secs().cast_signed();
+    [offset, -offset].into_iter().try_for_each(migrate_there_and_back)
+}
+
+fn migrate_there_and_back(offset_seconds: i64) -> Outcome {
     let clock = ShiftedClock::new()?;
-    clock.set(2 * LONG_TTL.as_secs().cast_signed());
+    clock.set(offset_seconds);
     let cluster = RedisCluster::start_with([setup(), setup().clock(&clock), setup()])?;
     let tag = names_on(&cluster, 0).next().expect("a name");
     let [plain, awaited, shared, entry] = [0, 1, 2, 3].map(|index| format!("{{{tag}}}{index}"));
@@ -178,9 +183,16 @@ fn migration_to_a_clock_that_is_ahead_ends_nothing() -> Outcome {
             block_on(lease.extend(LONG_TTL)).expect("renewed");
             assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         }
-        assert!(waiter.join().expect("granted").is_held());
+        let entry = block_on(kv.get(&entry)).expect("a response").expect("an entry");
+        assert!(entry.remaining_ttl.is_some_and(|ttl| ttl <= LONG_TTL), "{entry:?}");
+        let successor = waiter.join().expect("granted");
+        cluster.begin_migration(&slot, 1, 0);
+        cluster.finish_migration(&slot, 1, 0);
+        assert!(is_busy(&client, &awaited) && successor.is_held());
+        assert!(
+            cluster.nodes[0].admin(&["PTTL", &awaited]).integer() < 2 * LONG_TTL.as_millis() as i64
+        );
     });
-    assert!(block_on(kv.get(&entry)).expect("a response").is_some());
     Ok(())
 }
 

@@ -16,8 +16,11 @@ pub(super) fn tests() -> Vec<Test> {
         let run = move || {
             on_redis(&setup, |server| {
                 test(server);
-                let info = server.admin(&["INFO", "persistence"]).text();
-                assert!(info.contains("rdb_changes_since_last_save:0\r"), "a write: {info}");
+                assert_eq!(
+                    server.admin(&["INFO", "keyspace"]).text().trim(),
+                    "# Keyspace",
+                    "a key remains"
+                );
             })
         };
         Test::new(Tier::of_server(kind.name()), format!("{}::doctor::{name}", kind.name()), run)

@@ -33,9 +33,9 @@ fn reconnect_reports_only_the_missing_leases() -> Outcome {
     primary.await_replica();
     replica.admin(&["REPLICAOF", "NO", "ONE"]);
     let missing = [acquire(&client, "renewing", LONG_TTL), fixed("fixed").expect("free")];
-    let keys = LockKeys::new("", Dialect::Plain, kept.name());
-    let thin = replica.admin(&["GET", &keys.state]).text();
-    let before = thin.split(' ').nth(2).expect("the state has an expiry");
+    // Shortened, so that an extension would show.
+    replica.admin(&["PEXPIRE", "kept", "600000"]);
+    replica.admin(&["PEXPIRE", &LockKeys::new("", Dialect::Plain, kept.name()).state, "660000"]);
 
     proxy.refuse_connections();
     proxy.reset(Selector::All);
@@ -44,8 +44,10 @@ fn reconnect_reports_only_the_missing_leases() -> Outcome {
     proxy.accept_connections();
     assert_eq!(missing.each_ref().map(await_loss), [LostReason::Expired; 2]);
     assert!(kept.is_held());
-    let holders = replica.admin(&["ZRANGE", &keys.holders, "0", "0", "WITHSCORES"]);
-    assert_eq!(holders.list()[1].text(), before, "the check must not extend a lease");
+    assert!(
+        replica.admin(&["PTTL", "kept"]).integer() < 660_000,
+        "the check must not extend a lease"
+    );
     Ok(())
 }
 

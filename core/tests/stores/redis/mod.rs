@@ -6,12 +6,12 @@ mod credentials;
 mod doctor;
 mod failover;
 mod faults;
-mod merging;
 mod names;
 mod outage_policy;
 mod rate_limiter;
 mod resp2;
 mod sentinel;
+mod sharding;
 mod split_brain;
 
 use std::sync::mpsc::channel;
@@ -40,7 +40,7 @@ pub(crate) fn tests() -> Vec<Test> {
         own_servers(Tier::Basic, "redis", credentials::CASES),
         doctor::tests(),
         failover::tests(),
-        merging::tests(),
+        own_servers(Tier::Basic, "redis", sharding::CASES),
         resp2::tests(),
         own_servers(Tier::Rest, "redis", sentinel::CASES),
         on_versions(sentinel::VERSION_CASES),

@@ -5,6 +5,7 @@ mod features;
 mod offers;
 mod repair;
 mod setup;
+mod shortcuts;
 mod votes;
 
 use leasehold_testkit::cases;
@@ -38,6 +39,7 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     offers::node_that_has_lost_its_tokens_declines_offers,
     offers::lost_race_does_not_keep_the_winner_off_a_node,
     offers::node_that_loses_a_lease_twice_gets_it_back_twice,
+    shortcuts::shortcuts_equal_the_general_scripts,
     votes::tokens_increase_across_majorities_and_restarts,
     votes::tokens_increase_after_all_nodes_lose_their_data,
     votes::failed_round_withdraws_its_votes,

@@ -360,7 +360,8 @@ fn expired_watch_leaves_no_records(fixture: &mut Fixture<'_>) {
     for index in 0..10 {
         fixture.watch(ClientId::Second, &format!("left {index}"), 0, SHORT_WATCH_TTL);
     }
-    fixture.advance(SHORT_WATCH_TTL);
+    let tick = fixture.harness().tick();
+    fixture.advance(SHORT_WATCH_TTL + tick);
     // A store may remove expired watches lazily, on a later request.
     fixture.watch(ClientId::Second, "swept", 0, SHORT_WATCH_TTL);
     if let Some(records) = fixture.harness().record_count() {

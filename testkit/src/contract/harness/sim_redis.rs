@@ -46,19 +46,27 @@ impl SimRedisHarness {
     /// Returns the server's unexpired keys.
     #[must_use]
     pub fn keys(&self) -> Vec<String> {
-        let (state, now_ms) = (self.network.state(), self.now_ms());
+        let now_ms = self.now_ms();
+        let state = self.network.state();
         let keys = state.server.engine.db.live(now_ms);
         keys.map(|(key, _)| String::from_utf8_lossy(key).into_owned()).collect()
     }
 
-    /// Returns the number of requests that the server has received.
-    #[must_use]
-    pub fn request_count(&self) -> usize {
-        self.network.state().request_count
+    /// Moves all keys, with their remaining times, to a server whose clock is ahead by `offset`.
+    pub fn migrate(&self, offset: Duration) {
+        let mut state = self.network.state();
+        let offset_ms = offset.as_millis() as i64;
+        let previous_ms = std::mem::replace(&mut state.clock_offset_ms, offset_ms);
+        state.server.engine.db.shift_expiries(offset_ms - previous_ms);
+    }
+
+    /// Makes the server replace `correct` with `faulty` in every script that it receives.
+    pub fn plant_bug(&self, correct: &'static str, faulty: &'static str) {
+        self.network.state().planted_bug = Some((correct, faulty));
     }
 
     fn now_ms(&self) -> i64 {
-        i64::try_from(self.runtime.timestamp().wall_us / 1000).unwrap_or(i64::MAX)
+        self.network.state().now_us(&self.network.env) / 1000
     }
 }
 
@@ -119,7 +127,8 @@ impl StoreHarness for SimRedisHarness {
     }
 
     fn record_count(&self) -> Option<usize> {
-        let (state, now_ms) = (self.network.state(), self.now_ms());
+        let now_ms = self.now_ms();
+        let state = self.network.state();
         let counts = state.server.engine.db.live(now_ms).map(|(key, entry)| {
             match (super::redis::internal_key_kind(key).as_deref(), &entry.value) {
                 (None, _) => 1,
@@ -139,8 +148,15 @@ struct Network {
 #[derive(Default)]
 struct State {
     server: Server,
-    request_count: usize,
+    clock_offset_ms: i64,
+    planted_bug: Option<(&'static str, &'static str)>,
     receivers: BTreeMap<u64, Arc<ReceiveBuffer>>,
+}
+
+impl State {
+    fn now_us(&self, env: &Env) -> i64 {
+        env.timestamp().wall_us.cast_signed() + self.clock_offset_ms * 1000
+    }
 }
 
 impl Network {
@@ -202,10 +218,14 @@ impl SimStream {
         let mut out = Vec::new();
         {
             let mut state = self.network.state();
-            let wall_us = self.network.env.timestamp().wall_us;
-            state.server.engine.now_us = i64::try_from(wall_us).unwrap_or(i64::MAX);
-            while let Some(request) = take_request(&mut input).map_err(io::Error::other)? {
-                state.request_count += 1;
+            state.server.engine.now_us = state.now_us(&self.network.env);
+            while let Some(mut request) = take_request(&mut input).map_err(io::Error::other)? {
+                if let Some((correct, faulty)) = state.planted_bug
+                    && request[0] == b"EVAL"
+                {
+                    request[1] =
+                        String::from_utf8_lossy(&request[1]).replace(correct, faulty).into();
+                }
                 for (to, bytes) in state.server.request(self.id, &request) {
                     out.extend(
                         state.receivers.get(&to).map(|receiver| (Arc::clone(receiver), bytes)),

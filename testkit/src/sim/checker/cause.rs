@@ -5,16 +5,8 @@ use crate::sim::net::{ParsedRequest, Phase};
 pub(crate) struct Cause<'a> {
     pub(crate) phase: Phase,
     pub(crate) request: &'a ParsedRequest,
-    pub(crate) rejected: Rejected,
-}
-
-/// The part of a request for which the server returned an error.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rejected {
-    None,
-    /// Some locks of a batch.
-    Partly,
-    All,
+    /// Whether the server returned an error.
+    pub(crate) is_rejected: bool,
 }
 
 impl Cause<'_> {
@@ -33,16 +25,5 @@ impl Cause<'_> {
 
     pub(super) fn releases(&self, attempt: &[u8]) -> bool {
         matches!(self.request.phase_of(attempt), Some(Phase::Release | Phase::Tombstone))
-    }
-}
-
-impl Rejected {
-    pub(crate) fn from_reply(reply: &[u8]) -> Self {
-        match reply {
-            [b'-', ..] => Self::All,
-            // A nested READONLY or OOM error.
-            _ if reply.windows(3).any(|it| it == b"\n-R" || it == b"\n-O") => Self::Partly,
-            _ => Self::None,
-        }
     }
 }

@@ -53,8 +53,8 @@ impl Snapshot<'_> {
         std::str::from_utf8(state.get(field)?).ok()
     }
 
-    fn field(&self, attempt: &[u8], name: &str) -> Option<&str> {
-        self.state(&[attempt, b":", name.as_bytes()].concat())
+    fn record(&self, attempt: &[u8], kind: &str) -> Option<Vec<&str>> {
+        Some(self.state(&[attempt, b":", kind.as_bytes()].concat())?.split(' ').collect())
     }
 
     fn sorted_set(&self, key: &[u8]) -> Vec<(f64, &[u8])> {
@@ -74,11 +74,12 @@ impl Snapshot<'_> {
     }
 
     fn shared_holder(&self, attempt: &[u8]) -> Option<(u64, Mode)> {
-        let mode = match self.field(attempt, "mode")? {
+        let [mode, token, ..] = self.record(attempt, "holder")?[..] else { return None };
+        let mode = match mode {
             "shared" => Mode::Shared,
             mode => Mode::Permits(mode.split_once('/')?.0.parse().ok()?),
         };
-        Some((self.field(attempt, "token")?.parse().ok()?, mode))
+        Some((token.parse().ok()?, mode))
     }
 }
 
@@ -145,9 +146,12 @@ pub(super) fn last_fencing_token(db: &Db, keys: &LockKeys, now_ms: i64) -> Optio
 pub(super) fn waiters(engine: &Engine, keys: &LockKeys, now_ms: i64) -> Vec<Waiter> {
     let lock = Snapshot { db: &engine.db, keys, now_ms };
     let waiters = lock.queue().filter_map(|(attempt, position)| {
-        let subscribers = engine.channels.get(lock.field(&attempt, "channel")?.as_bytes())?;
-        let alive = lock.field(&attempt, "expires_at")?.parse::<i64>().ok()? > now_ms;
-        let is_reader = lock.field(&attempt, "mode")? == "shared";
+        let [expires_at, _, _, _, mode, .., channel] = lock.record(&attempt, "waiter")?[..] else {
+            return None;
+        };
+        let subscribers = engine.channels.get(channel.as_bytes())?;
+        let alive = expires_at.parse::<i64>().ok()? > now_ms;
+        let is_reader = mode == "shared";
         (alive && !subscribers.is_empty()).then_some(Waiter { attempt, position, is_reader })
     });
     waiters.collect()
@@ -155,7 +159,7 @@ pub(super) fn waiters(engine: &Engine, keys: &LockKeys, now_ms: i64) -> Vec<Wait
 
 /// Returns for how many more milliseconds the server counts a waiter as alive.
 pub(super) fn waiter_lifetime_ms(db: &Db, keys: &LockKeys, id: &[u8], now_ms: i64) -> Option<u64> {
-    let expires_ms: i64 = Snapshot { db, keys, now_ms }.field(id, "expires_at")?.parse().ok()?;
+    let expires_ms: i64 = Snapshot { db, keys, now_ms }.record(id, "waiter")?[0].parse().ok()?;
     (expires_ms - now_ms).try_into().ok()
 }
 

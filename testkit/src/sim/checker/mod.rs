@@ -28,7 +28,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use cause::{Cause, Rejected};
+pub(crate) use cause::Cause;
 pub(crate) use ops::{OpRequest, Outcome};
 pub(crate) use state::{CheckResult, Checker, StoreAnomaly};
 

@@ -1,7 +1,7 @@
 //! Derives each lock's history of grants from the server's keys, and checks that a request
 //! justifies every change (O1, O2, O3, O7, O8).
 
-use super::cause::{Cause, Rejected};
+use super::cause::Cause;
 use super::keys::{self, Holder, Holders, LockKeys};
 use super::ops::Op;
 use super::state::{Checker, State};
@@ -317,11 +317,9 @@ impl State {
 
     /// Records the execution time, queue positions and tombstones of a request's attempts.
     fn record_execution(&mut self, cause: &Cause<'_>, engine: &Engine, now: u64) {
-        // If a batch is partly rejected, its other attempts may still have been queued.
-        if cause.rejected == Rejected::All {
+        if cause.is_rejected {
             return;
         }
-        self.result.coverage.merged_calls += u64::from(cause.request.is_merged());
         let now_ms = engine.now_ms();
         for attempt in &cause.request.attempts {
             if cause.acquires(attempt) || cause.phase == Phase::Renew {
@@ -336,9 +334,7 @@ impl State {
                 let lifetime_ms = keys::waiter_lifetime_ms(&engine.db, keys, attempt, now_ms);
                 self.waiter_expiries.insert(attempt.clone(), now + lifetime_ms.unwrap_or(0) * MS);
             }
-            if cause.request.phase_of(attempt) == Some(Phase::Tombstone)
-                && cause.rejected == Rejected::None
-            {
+            if cause.phase == Phase::Tombstone {
                 self.tombstoned_ms.insert(attempt.clone(), now_ms);
             }
         }

@@ -60,11 +60,8 @@ impl Phase {
 
 #[derive(Clone, Debug)]
 pub(crate) struct ParsedRequest {
-    /// For merged calls, the phase of the first.
     pub(crate) phase: Phase,
     pub(crate) attempts: Vec<AttemptId>,
-    /// The phase of each attempt.
-    pub(crate) phases: Vec<Phase>,
     /// The keys of each attempt's lock. The attempts of a heartbeat have one lock.
     pub(crate) keys: Vec<Vec<Vec<u8>>>,
     /// Whether the request acquires all of its locks or none.
@@ -84,18 +81,17 @@ impl ParsedRequest {
         let argv: Vec<&[u8]> = argv.iter().map(Vec::as_slice).collect();
         let phase = match argv[..] {
             [] => Phase::Connect,
-            [b"acquire_all", ..] => Phase::Acquire,
+            [b"acquire" | b"convert" | b"acquire_all", ..] => Phase::Acquire,
+            [b"release", _, b"0"] => Phase::Release,
+            [b"release", ..] => Phase::Tombstone,
             [b"heartbeat", ..] => Phase::Heartbeat,
             [b"renew", ..] => Phase::Renew,
             [b"force_release", ..] => Phase::ForceRelease,
-            _ => batch_operation(&argv).unwrap_or(Phase::Inspect),
+            _ => Phase::Inspect,
         };
         let is_attempt = |arg: &[u8]| arg.len() == 32 && arg.iter().all(u8::is_ascii_hexdigit);
-        let positions =
-            (1..argv.len()).filter(|at| phase != Phase::Inspect && is_attempt(argv[*at]));
-        let (attempts, phases): (Vec<_>, _) = positions
-            .map(|at| (argv[at].to_vec(), batch_operation(&argv[at - 1..]).unwrap_or(phase)))
-            .unzip();
+        let attempts = argv.iter().filter(|arg| phase != Phase::Inspect && is_attempt(arg));
+        let attempts: Vec<_> = attempts.map(|arg| arg.to_vec()).collect();
         Self {
             phase,
             keys: keys
@@ -105,27 +101,11 @@ impl ParsedRequest {
                 .collect(),
             is_atomic: matches!(argv[..], [b"acquire_all", ..]),
             attempts,
-            phases,
         }
     }
 
     /// Returns what the request does for `attempt`, if it names it.
     pub(crate) fn phase_of(&self, attempt: &[u8]) -> Option<Phase> {
-        self.attempts.iter().position(|id| id == attempt).map(|index| self.phases[index])
-    }
-
-    /// Returns whether the request consists of the calls of several locks.
-    pub(crate) fn is_merged(&self) -> bool {
-        self.keys.len() > 1 && !self.is_atomic
-    }
-}
-
-/// Returns the phase of the call of `batch.lua` with which `argv` begins.
-fn batch_operation(argv: &[&[u8]]) -> Option<Phase> {
-    match argv {
-        [b"acquire" | b"convert", ..] => Some(Phase::Acquire),
-        [b"release", _, b"0", ..] => Some(Phase::Release),
-        [b"release", ..] => Some(Phase::Tombstone),
-        _ => None,
+        self.attempts.iter().any(|id| id == attempt).then_some(self.phase)
     }
 }

@@ -6,7 +6,7 @@ use super::network::{Network, State};
 use super::pipe::Packet;
 use super::{ParsedRequest, Phase};
 use crate::sim::MS;
-use crate::sim::checker::{Cause, Rejected};
+use crate::sim::checker::Cause;
 use crate::sim::fault::Fault;
 use crate::sim::redis::{Output, take_request};
 
@@ -129,7 +129,7 @@ impl Network {
             let reply = reply.escape_ascii().to_string();
             format!("c{id} n{node} {} {} -> {reply:.90}", phase.label(), ops.join(","))
         });
-        let cause = Cause { phase, request, rejected: Rejected::from_reply(reply) };
+        let cause = Cause { phase, request, is_rejected: reply.starts_with(b"-") };
         self.check_store(state, Some(&cause));
         outputs
     }
@@ -237,8 +237,7 @@ impl Network {
             let outputs = net.execute(&mut state, id, &args, &request, phase);
             let second = net.dispatch_to_others(&mut state, id, phase, outputs);
             let reply = if forwards_first { first } else { second };
-            let is_error =
-                reply.iter().any(|(_, bytes)| Rejected::from_reply(bytes) != Rejected::None);
+            let is_error = reply.iter().any(|(_, bytes)| bytes.starts_with(b"-"));
             if forwards_first {
                 net.checker.on_first_reply_forwarded(&request, is_error);
             } else if is_error {

@@ -98,6 +98,13 @@ impl Db {
         self.keys.iter().filter(move |(_, entry)| !entry.expired(now_ms))
     }
 
+    /// Moves every expiry time, as a migration to a server with another clock does.
+    pub fn shift_expiries(&mut self, shift_ms: i64) {
+        for expires_ms in self.keys.values_mut().filter_map(|entry| entry.expires_ms.as_mut()) {
+            *expires_ms += shift_ms;
+        }
+    }
+
     /// Removes all keys.
     pub fn clear(&mut self) {
         self.keys.clear();

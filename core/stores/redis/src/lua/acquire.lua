@@ -104,13 +104,12 @@ local function enqueue(lock, request)
   if not waiter and is_queue_full(lock, wait.max_queue) then return { 'queue_full' } end
   local entry = waiter and waiter.entry
     or string.format('%016.0f:', call('HINCRBY', lock.state, 'last_sequence', 1)) .. attempt
-  call('HSET', lock.state, attempt .. ':entry', entry, attempt .. ':mode', request.mode,
-    attempt .. ':client', request.client, attempt .. ':expires_at', int(expires_at),
-    attempt .. ':handoff_ttl', wait.handoff_ttl, attempt .. ':token_count', request.token_count,
-    attempt .. ':channel', wait.channel, attempt .. ':needs_subscriber', wait.needs_subscriber,
-    attempt .. ':dual', DUAL, attempt .. ':backlog', wait.backlog,
-    attempt .. ':direct_duration', wait.is_direct and int(request.duration) or 0,
-    attempt .. ':direct_lock_delay', int(request.lock_delay))
+  save_waiter(lock, {
+    attempt = attempt, client = request.client, expires_at = expires_at, handoff_ttl = wait.handoff_ttl,
+    backlog = wait.backlog, entry = entry, mode = request.mode, token_count = int(request.token_count),
+    needs_subscriber = wait.needs_subscriber, dual = DUAL, direct_duration = wait.is_direct and int(request.duration) or '0',
+    direct_lock_delay = int(request.lock_delay), channel = wait.channel,
+  })
   local score = (request.mode == 'shared' and READER_SCORE or 0) - wait.priority
   local added = call('ZADD', lock.queue, 'NX', int(score), entry) == 1
   retain(lock, expires_at, added and lock.queue)

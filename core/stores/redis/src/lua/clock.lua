@@ -1,4 +1,4 @@
--- The server's clock. All times are milliseconds of it.
+-- The server's clock.
 local time = redis.call('TIME')
 local now_us = time[1] * 1000000 + time[2]
 local now = math.floor(now_us / 1000)

@@ -8,10 +8,10 @@ while args_read < #ARGV do
   local handoff_ttl = next_arg()
   local backlog = next_arg()
   table.insert(attempts, attempt)
-  local entry = call('HGET', lock.state, attempt .. ':entry')
+  local field = attempt .. ':waiter'
+  local unchanged, entry = string.match(call('HGET', lock.state, field) or '', '^%d+ %d+ %d+( (%S+).*)')
   if entry and call('ZSCORE', lock.queue, entry) then
-    call('HSET', lock.state, attempt .. ':expires_at', int(lock.now + ttl), attempt .. ':handoff_ttl', handoff_ttl,
-      attempt .. ':backlog', backlog)
+    call('HSET', lock.state, field, int(lock.now + ttl) .. ' ' .. handoff_ttl .. ' ' .. backlog .. unchanged)
     lock.own_waiters[attempt], longest_ttl = true, math.max(ttl, longest_ttl or 0)
   end
 end

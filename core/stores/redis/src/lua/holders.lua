@@ -2,21 +2,22 @@
 --
 --   lock key    holds the exclusive holder's attempt id, or SHARED_MARKER. It expires with the last
 --               holder. A lease is live only while this key confirms it.
---   state       hash: `permits`, `retained_until`, and `<attempt>:<field>` for each holder and waiter
+--   state       hash: `permits`, `retained_until`, `<attempt>:holder` for each holder, and the waiters
 --   holders     sorted set: attempt id by expiry
 --   queue       sorted set, see queue.lua
---   tombstones  sorted set: ended attempt ids by the time until which they are rejected
+--   tombstones  expiring set of ended attempt ids
 --   last token  the highest fencing token of the hash slot
 --   second key  with `dual=`, another library's lock key, which is held together with the first
 --
 -- An uncontended exclusive lock has a thin form, as in a JVM: only the lock key, and a string as the
--- state, `<attempt> <token> <expiry> <lock-delay> <client>`. Any write other than its release converts
--- it to the full form above. In either form, a released lock leaves no key of its own.
+-- state, `<attempt> <token> <lock-delay> <client>`. It has no time, because the state expires exactly
+-- RETENTION after the lease. Any write other than a shortcut converts it to the full form above. In
+-- either form, a released lock leaves no key of its own.
+--
+-- A holder's record in the full form is `<mode> <token> <lock-delay> <1 if provisional> <client>`.
 --
 -- A mode is 'exclusive', 'shared', or '2/10' for 2 of 10 permits.
 local SHARED_MARKER = 'leasehold:shared'
--- The state outlives a lease or waiter that has expired by at least half of this.
-local RETENTION = 2 * ENDED_TOMBSTONE_TTL
 
 local function read_key(layout_name)
   local key = { name = next_key(), layout = layouts[layout_name] }
@@ -24,18 +25,33 @@ local function read_key(layout_name)
   return key
 end
 
-local function parse_thin(state)
-  local attempt, token, expires_at, lock_delay, client = string.match(state, '^(%x+) (%d+) (%d+) (%d+) (.*)$')
-  return attempt and { attempt = attempt, mode = 'exclusive', token = tonumber(token),
-    expires_at = tonumber(expires_at), lock_delay = tonumber(lock_delay), client = client }
+local function read_thin(lock, state)
+  local attempt, token, lock_delay, client = string.match(state, '^(%x+) (%d+) (%d+) (.*)$')
+  if not attempt then return nil end
+  local remaining = call('PTTL', lock.state) - RETENTION
+  if lock.key.value == attempt then remaining = math.max(remaining, call('PTTL', lock.key.name) + 1) end
+  return { attempt = attempt, mode = 'exclusive', token = tonumber(token), expires_at = now + remaining,
+    lock_delay = tonumber(lock_delay), client = client }
 end
 
--- Returns the time on the clock with which the lock's records were written. If its slot has migrated to
--- a node whose clock is ahead, the stored times are behind that clock, whereas the state's ttl is right.
+-- Returns the time on the lock's own clock, and whether the state's ttl must be restored.
+--
+-- A slot can migrate to a node whose clock differs. A key keeps its remaining time then, but a stored
+-- timestamp loses its meaning. All times of a lock are therefore on a clock that starts at the server's
+-- time, and from then on is read from the state's ttl: it shows `retained_until` when the state expires.
 local function lock_time(lock)
-  local state_expires_at = lock.thin and lock.thin.expires_at + ENDED_TOMBSTONE_TTL or lock.retained_until
-  local ttl = state_expires_at > 0 and call('PTTL', lock.state) or -1
-  return ttl < 0 and now or math.min(now, state_expires_at - ttl)
+  local state_ttl = lock.retained_until > 0 and call('PTTL', lock.state) or -1
+  if state_ttl < 0 then return now, false end
+  local state_time = lock.retained_until - state_ttl
+  if state_time <= now then return state_time, false end
+
+  -- This node's clock is behind, or a tool has shortened the state's ttl. That must not end a lease, so
+  -- the lock key has to agree.
+  local last = call('ZRANGE', lock.holders, -1, -1, 'WITHSCORES')
+  local is_held = last[1] and (lock.key.value == last[1] or lock.key.value == SHARED_MARKER)
+  if not is_held then return state_time, false end
+  local key_time = last[2] - call('PTTL', lock.key.name) - 1
+  return math.min(state_time, key_time), key_time < state_time
 end
 
 -- Reads a lock without changing it. `lock.thin` is its holder if it has the thin form.
@@ -46,21 +62,26 @@ local function read_lock()
   lock.second_key = DUAL_LAYOUT and read_key(DUAL_LAYOUT)
   lock.keys = { lock.key, lock.second_key or nil }
   local values = call('MGET', lock.state, lock.last_token_key)
-  lock.thin, lock.last_token = values[1] and parse_thin(values[1]), tonumber(values[2] or 0)
+  lock.thin = values[1] and read_thin(lock, values[1])
+  lock.last_token = tonumber(values[2] or 0)
   lock.retained_until = not lock.thin and tonumber(call('HGET', lock.state, 'retained_until')) or 0
-  lock.now = lock_time(lock)
+  lock.now, lock.has_short_ttl = lock_time(lock)
   return lock
 end
 
--- Keeps the state beyond `expires_at`. `index` is a sorted set that may just have been created.
 -- The keys expire together, so that no record outlives its index entry.
+local function set_ttls(lock)
+  for _, key in ipairs({ lock.state, lock.holders, lock.queue }) do
+    call('PEXPIRE', key, int(lock.retained_until - lock.now))
+  end
+end
+
+-- Keeps the state beyond `expires_at`. `index` is a sorted set that may just have been created.
 local function retain(lock, expires_at, index)
-  if lock.retained_until < expires_at + RETENTION / 2 then
-    lock.retained_until = expires_at + RETENTION
+  if lock.retained_until < expires_at + RETENTION then
+    lock.retained_until = expires_at + 2 * RETENTION
     call('HSET', lock.state, 'retained_until', int(lock.retained_until))
-    for _, key in ipairs({ lock.state, lock.holders, lock.queue }) do
-      call('PEXPIRE', key, int(lock.retained_until - lock.now))
-    end
+    set_ttls(lock)
   elseif index then
     call('PEXPIRE', index, int(lock.retained_until - lock.now))
   end
@@ -68,9 +89,8 @@ end
 
 local function save_record(lock, holder)
   local attempt = holder.attempt
-  call('HSET', lock.state, attempt .. ':mode', holder.mode, attempt .. ':token', int(holder.token),
-    attempt .. ':lock_delay', holder.lock_delay, attempt .. ':provisional', holder.provisional and '1' or '0',
-    attempt .. ':client', holder.client)
+  local words = { holder.mode, int(holder.token), int(holder.lock_delay), holder.provisional and '1' or '0', holder.client }
+  call('HSET', lock.state, attempt .. ':holder', table.concat(words, ' '))
   call('ZADD', lock.holders, int(holder.expires_at), attempt)
   retain(lock, math.max(holder.expires_at, lock.now), lock.holders)
 end
@@ -81,6 +101,8 @@ local function load_lock()
   if lock.thin then
     call('DEL', lock.state)
     save_record(lock, lock.thin)
+  elseif lock.has_short_ttl then
+    set_ttls(lock)
   end
   return lock
 end
@@ -91,16 +113,9 @@ local function use_token(lock, token)
   return token
 end
 
-local function has_tombstone(lock, id)
-  return tonumber(call('ZSCORE', lock.tombstones, id) or 0) > lock.now
-end
+local function has_tombstone(lock, id) return has_member(lock.tombstones, id) end
 
-local function put_tombstone(lock, id, expires_at)
-  if expires_at <= lock.now then return end
-  call('ZREMRANGEBYSCORE', lock.tombstones, '-inf', int(lock.now))
-  call('ZADD', lock.tombstones, 'GT', int(expires_at), id)
-  call('PEXPIRE', lock.tombstones, int(math.max(call('PTTL', lock.tombstones), px(expires_at - lock.now))))
-end
+local function put_tombstone(lock, id, expires_at) put_member(lock.tombstones, id, expires_at - lock.now) end
 
 -- Returns the count and capacity of a semaphore mode.
 local function permits(mode)
@@ -112,15 +127,15 @@ local function key_value(holder)
   return holder.mode == 'exclusive' and holder.attempt or SHARED_MARKER
 end
 
--- Returns a holder's record, live or not. Its mode is false if the server has evicted the state.
+-- Returns a holder's record, live or not. It has no mode if the server has evicted the state.
 local function get_holder(lock, attempt, expires_at)
   expires_at = expires_at or call('ZSCORE', lock.holders, attempt)
   if not expires_at then return nil end
-  local fields = call('HMGET', lock.state, attempt .. ':mode', attempt .. ':token',
-    attempt .. ':lock_delay', attempt .. ':provisional', attempt .. ':client')
+  local record = call('HGET', lock.state, attempt .. ':holder') or ''
+  local mode, token, lock_delay, provisional, client = string.match(record, '^(%S+) (%d+) (%d+) (%d) (.*)$')
   return {
-    attempt = attempt, expires_at = tonumber(expires_at), mode = fields[1], token = tonumber(fields[2]),
-    lock_delay = tonumber(fields[3]), provisional = fields[4] == '1', client = fields[5],
+    attempt = attempt, expires_at = tonumber(expires_at), mode = mode, token = tonumber(token),
+    lock_delay = tonumber(lock_delay), provisional = provisional == '1', client = client,
   }
 end
 
@@ -167,8 +182,7 @@ end
 local function remove_holder(lock, holder)
   local attempt = holder.attempt
   call('ZREM', lock.holders, attempt)
-  call('HDEL', lock.state, attempt .. ':mode', attempt .. ':token', attempt .. ':lock_delay',
-    attempt .. ':provisional', attempt .. ':client')
+  call('HDEL', lock.state, attempt .. ':holder')
   local count = holder.mode and permits(holder.mode)
   if count then call('HINCRBY', lock.state, 'permits', int(-count)) end
   lock.ended_mode = holder.mode

@@ -29,12 +29,12 @@ local holder_count = lock.holder and call('ZCOUNT', lock.holders, live, '+inf') 
 
 local waiters, waiter_count = {}, 0
 local entries = only_attempt == '' and call('ZRANGE', lock.queue, 0, -1)
-  or { call('HGET', lock.state, only_attempt .. ':entry') or nil }
+  or { (get_waiter(lock, only_attempt) or {}).entry }
 for _, entry in ipairs(entries) do
   local attempt = string.match(entry, ':(.*)')
-  local fields = call('HMGET', lock.state, attempt .. ':expires_at', attempt .. ':backlog')
-  local expires_at = tonumber(fields[1] or 0)
-  if expires_at > lock.now then waiter_count = waiter_count + 1 + fields[2] end
+  local expiry, backlog = string.match(call('HGET', lock.state, attempt .. ':waiter') or '', '^(%d+) %d+ (%d+)')
+  local expires_at = tonumber(expiry or 0)
+  if expires_at > lock.now then waiter_count = waiter_count + 1 + backlog end
   if expires_at > lock.now and #waiters < limit then
     local waiter = waiter_at(lock, entry)
     local score = tonumber(call('ZSCORE', lock.queue, entry) or 0)

@@ -5,9 +5,5 @@ local channel = next_arg()
 local duration = next_number()
 if version ~= known_version then return respond(1, true) end
 
-if channel ~= '' then
-  call('ZREMRANGEBYSCORE', watchers_key, '-inf', int(now))
-  call('ZADD', watchers_key, 'GT', int(now + duration), channel)
-  call('PEXPIRE', watchers_key, int(math.max(call('PTTL', watchers_key), px(duration))))
-end
+if channel ~= '' then put_member(watchers_key, channel, duration) end
 return respond(0, false)

@@ -3,31 +3,34 @@
 --
 -- The queue is a sorted set of `<sequence number>:<attempt>`, scored by descending priority. Readers
 -- come after all other waiters.
-local READER_SCORE = 2 ^ 33
+
 -- How many unreachable waiters one script passes over.
 local MAX_SKIPPED = 64
-local WAITER_FIELDS = { 'entry', 'mode', 'client', 'expires_at', 'handoff_ttl', 'token_count', 'channel',
-  'needs_subscriber', 'dual', 'backlog', 'direct_duration', 'direct_lock_delay' }
 
-local function waiter_fields(attempt)
-  local fields = {}
-  for index, name in ipairs(WAITER_FIELDS) do fields[index] = attempt .. ':' .. name end
-  return unpack(fields)
+-- A waiter has two fields in the state: `<attempt>:client`, and `<attempt>:waiter` with these words. A
+-- heartbeat replaces the first three. The channel is last, because it may contain spaces.
+local function save_waiter(lock, waiter)
+  local words = { int(waiter.expires_at), waiter.handoff_ttl, waiter.backlog, waiter.entry, waiter.mode, waiter.token_count,
+    waiter.needs_subscriber, waiter.dual, waiter.direct_duration, waiter.direct_lock_delay, waiter.channel }
+  call('HSET', lock.state, waiter.attempt .. ':waiter', table.concat(words, ' '), waiter.attempt .. ':client', waiter.client)
 end
 
 -- Returns a waiter's record, alive or not.
 local function get_waiter(lock, attempt)
-  local values = call('HMGET', lock.state, waiter_fields(attempt))
-  if not values[1] then return nil end
-  local waiter = { attempt = attempt }
-  for index, name in ipairs(WAITER_FIELDS) do waiter[name] = values[index] end
-  waiter.expires_at = tonumber(waiter.expires_at)
-  return waiter
+  local record, client = unpack(call('HMGET', lock.state, attempt .. ':waiter', attempt .. ':client'))
+  if not record then return nil end
+  local expires_at, handoff_ttl, backlog, entry, mode, token_count, needs_subscriber, dual, duration, lock_delay, channel =
+    string.match(record, '^(%d+) (%d+) (%d+) (%S+) (%S+) (%d+) (%d) (%S+) (%d+) (%d+) (.*)$')
+  return {
+    attempt = attempt, client = client, expires_at = tonumber(expires_at), handoff_ttl = handoff_ttl, backlog = backlog,
+    entry = entry, mode = mode, token_count = token_count, needs_subscriber = needs_subscriber, dual = dual,
+    direct_duration = duration, direct_lock_delay = lock_delay, channel = channel,
+  }
 end
 
 local function remove_waiter(lock, waiter)
   call('ZREM', lock.queue, waiter.entry)
-  call('HDEL', lock.state, waiter_fields(waiter.attempt))
+  call('HDEL', lock.state, waiter.attempt .. ':waiter', waiter.attempt .. ':client')
 end
 
 local function waiter_at(lock, entry) return get_waiter(lock, string.match(entry, ':(.*)')) end

@@ -27,17 +27,20 @@ version = use_token(lock, next_token(lock.last_token, 1))
 save_capacity(lock, { capacity = to, previous = table.concat(previous, ' '), version = version })
 
 -- Moves a holder or waiter to the new capacity, and returns its permit count.
-local function update_capacity(attempt)
-  local count, capacity = permits(call('HGET', lock.state, attempt .. ':mode') or '')
+local function update_capacity(member, save)
+  local count, capacity = permits(member.mode or '')
   if capacity ~= from then return 0 end
-  call('HSET', lock.state, attempt .. ':mode', permits_mode(count, to))
+  member.mode = permits_mode(count, to)
+  save(lock, member)
   return count
 end
 
-for _, attempt in ipairs(call('ZRANGE', lock.holders, 0, -1)) do update_capacity(attempt) end
+for _, attempt in ipairs(call('ZRANGE', lock.holders, 0, -1)) do
+  update_capacity(get_holder(lock, attempt), save_record)
+end
 for _, entry in ipairs(call('ZRANGE', lock.queue, 0, -1)) do
   local waiter = waiter_at(lock, entry)
-  if waiter and update_capacity(waiter.attempt) > to then remove_waiter(lock, waiter) end
+  if waiter and update_capacity(waiter, save_waiter) > to then remove_waiter(lock, waiter) end
 end
 find_holder(lock)
 grant_waiters(lock)

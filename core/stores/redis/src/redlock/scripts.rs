@@ -9,7 +9,7 @@ use redis::Value;
 
 use crate::codec::{decode_client, duration, int, list, status, text};
 use crate::error::FOREIGN_NOTE;
-use crate::scripts::Script;
+use crate::scripts::{Script, lua};
 
 /// All scripts are idempotent, so they are sent again if a connection fails.
 pub(super) struct Scripts {
@@ -27,31 +27,21 @@ pub(super) struct Scripts {
 
 impl Scripts {
     pub(super) fn new() -> Self {
-        let common = include_str!("../lua/common.lua");
-        let keys = include_str!("lua/keys.lua");
-        let clock = include_str!("../lua/clock.lua");
-        let node = include_str!("lua/node.lua");
-        macro_rules! script {
-            ($name:literal) => { script!($name, common, keys, clock, node) };
-            ($name:literal, $($part:ident),*) => {
-                Arc::new(Script::new(
-                    $name,
-                    &[$($part,)* include_str!(concat!("lua/", $name, ".lua"))],
-                    true,
-                ))
-            };
-        }
+        let keys = concat!(include_str!("../lua/prelude.lua"), lua!("keys"));
+        let record = concat!(include_str!("../lua/common.lua"), lua!("record"));
+        let node = &*[record, include_str!("../lua/clock.lua"), lua!("node")].concat();
+        let script = |name, parts: &[&str]| Arc::new(Script::idempotent(name, parts));
         Self {
-            vote: script!("vote"),
-            confirm: script!("confirm"),
-            abort: script!("abort"),
-            renew: script!("renew"),
-            repair: script!("repair"),
-            release: script!("release", common, keys),
-            transfer: script!("transfer"),
-            inspect: script!("inspect"),
-            force_release: script!("force_release"),
-            list: script!("list",),
+            vote: script("vote", &[keys, lua!("shortcuts/vote"), node, lua!("vote")]),
+            confirm: script("confirm", &[keys, node, lua!("confirm")]),
+            abort: script("abort", &[keys, node, lua!("abort")]),
+            renew: script("renew", &[keys, lua!("shortcuts/renew"), node, lua!("renew")]),
+            repair: script("repair", &[keys, node, lua!("repair")]),
+            release: script("release", &[keys, lua!("shortcuts/release"), record, lua!("release")]),
+            transfer: script("transfer", &[keys, node, lua!("transfer")]),
+            inspect: script("inspect", &[keys, node, lua!("inspect")]),
+            force_release: script("force_release", &[keys, node, lua!("force_release")]),
+            list: script("list", &[lua!("list")]),
         }
     }
 }

@@ -20,6 +20,7 @@ pub(super) const TESTS: &[Test] = &[
     test("one_process_is_served_in_order", one_process_is_served_in_order),
     test("four_processes_get_unique_tokens", four_processes_get_unique_tokens),
     test("script_work_is_independent_of_queue_length", script_work_is_independent_of_queue_length),
+    test("join_and_hand_off_are_31_commands", join_and_hand_off_are_31_commands),
     test("concurrent_acquires_fail_independently", concurrent_acquires_fail_independently),
     test("concurrent_acquires_wait_independently", concurrent_acquires_wait_independently),
     test("large_multi_lock_is_one_request", large_multi_lock_is_one_request),
@@ -265,6 +266,7 @@ fn four_processes_get_unique_tokens(fixture: &Fixture<'_>) {
 struct Queue {
     name: Name,
     attempts: VecDeque<AttemptId>,
+    direct_handoff: bool,
 }
 
 impl Queue {
@@ -273,7 +275,7 @@ impl Queue {
         let wait = QueueOptions {
             waiter_ttl: hours,
             handoff_ttl: hours,
-            direct_handoff: false,
+            direct_handoff: self.direct_handoff,
             heartbeat_interval: hours,
             max_queue: 100_000,
             priority: 0,
@@ -294,8 +296,14 @@ impl Queue {
     }
 
     /// Creates a lock with one holder and `count` waiters.
-    async fn new(store: &dyn QueueBackend, env: &Env, name: &str, count: usize) -> Result<Self> {
-        let mut queue = Self { name: Name::new(name)?, attempts: VecDeque::new() };
+    async fn new(
+        store: &dyn QueueBackend,
+        env: &Env,
+        count: usize,
+        direct_handoff: bool,
+    ) -> Result<Self> {
+        let name = Name::new(format!("queue-{count}"))?;
+        let mut queue = Self { name, attempts: VecDeque::new(), direct_handoff };
         let requests: Vec<AcquireRequest> =
             (0..=count).map(|_| queue.request(env.attempt_id())).collect();
         queue.attempts = requests.iter().map(|request| request.attempt_id).collect();
@@ -328,16 +336,25 @@ impl Queue {
     }
 }
 
-/// Counts the commands that the scripts run, with 10 waiters and with 2,000.
-fn script_work_is_independent_of_queue_length(fixture: &Fixture<'_>) {
+/// Counts the commands of 20 joins and hand-offs, including the script calls.
+fn count_commands(fixture: &Fixture<'_>, waiters: usize, direct_handoff: bool) -> u64 {
     let env = leasehold::raw::default_env().expect("create the default environment");
     let store = redis_at(&fixture.server.url(), |_| {});
-    let [few, many] = [10, 2_000].map(|count| {
-        let name = format!("queue-{count}");
-        let mut queue = block_on(Queue::new(&*store, &env, &name, count)).expect("fill the queue");
-        fixture.server.reset_stats();
-        block_on(queue.hand_off(&*store, &env, 20)).expect("hand off");
-        fixture.server.commandstats().values().map(|(calls, _)| calls).sum::<u64>()
-    });
+    let mut queue =
+        block_on(Queue::new(&*store, &env, waiters, direct_handoff)).expect("fill the queue");
+    block_on(queue.hand_off(&*store, &env, 1)).expect("load the script");
+    fixture.server.reset_stats();
+    block_on(queue.hand_off(&*store, &env, 20)).expect("hand off");
+    let mut stats = fixture.server.commandstats();
+    stats.retain(|command, _| !command.starts_with("config"));
+    stats.values().map(|(calls, _)| calls).sum()
+}
+
+fn script_work_is_independent_of_queue_length(fixture: &Fixture<'_>) {
+    let [few, many] = [10, 2_000].map(|waiters| count_commands(fixture, waiters, false));
     assert!(many <= few + few / 10, "{many} commands with 2,000 waiters and {few} with 10");
+}
+
+fn join_and_hand_off_are_31_commands(fixture: &Fixture<'_>) {
+    assert_eq!(count_commands(fixture, 10, true), 20 * 31);
 }

@@ -12,6 +12,7 @@ use super::fixture::{Fixture, LONG_TTL, SHORT_TTL, Test, connect, now, test};
 pub(super) const TESTS: &[Test] = &[
     test("corrupt_state_fails_only_its_own_lock", corrupt_state_fails_only_its_own_lock),
     test("missing_state_does_not_free_read_lock", missing_state_does_not_free_read_lock),
+    test("shortened_state_ends_no_lease", shortened_state_ends_no_lease),
     test("token_exhaustion_rolls_back_multi_lock", token_exhaustion_rolls_back_multi_lock),
     test("release_of_replaced_key_reports_loss", release_of_replaced_key_reports_loss),
     test("state_outlives_lease_after_key_deletion", state_outlives_lease_after_key_deletion),
@@ -193,6 +194,23 @@ fn state_outlives_lease_after_key_deletion(fixture: &Fixture<'_>) {
     let remaining_ms = fixture.server.admin(&["PTTL", &state]).integer();
     assert!(remaining_ms > 7_200_000, "the state expires in {remaining_ms} ms");
     block_on(lease.release());
+}
+
+/// A lock's clock is read from its state's ttl, which a tool that caps ttls may have changed.
+fn shortened_state_ends_no_lease(fixture: &Fixture<'_>) {
+    let locks = [fixture.client.lock("written"), fixture.client.rwlock("read").read()];
+    for lock in locks {
+        let lease = lock.ttl(LONG_TTL).acquire_blocking().expect("acquire");
+        let name = lease.name().as_str();
+        let state = fixture.keys(name).state;
+        // The first try converts a thin lock to the full form.
+        for _ in 0..2 {
+            fixture.server.admin(&["PEXPIRE", &state, "30000"]);
+            assert!(block_on(fixture.other.lock(name).try_acquire()).expect("a response").is_err());
+            assert!(fixture.server.admin(&["PTTL", &state]).integer() > 60_000);
+        }
+        block_on(lease.extend(LONG_TTL)).expect("still held");
+    }
 }
 
 /// The last lock has no fencing tokens left, which the script finds after granting the others.

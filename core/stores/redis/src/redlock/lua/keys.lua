@@ -1,4 +1,4 @@
--- The keys of one lock on one node. It follows lua/common.lua in every script.
+-- The keys of one lock on one node. It follows lua/prelude.lua in every script, so shortcuts can use it.
 --
 --   lock key    the record of the attempt that has this node's vote, or another library's value
 --   last token  the highest fencing token of the hash slot
@@ -9,44 +9,27 @@
 -- confirmed. The floor is the last token before the record got its own.
 --
 -- The first arguments are the quarantine in milliseconds, and the attempt id.
-local lock_key = next_key()
-local last_token_key = next_key()
-local tombstone_key = next_key()
-local replaced_key = next_key()
-local quarantine, attempt = next_number(), next_arg()
+local lock_key, last_token_key, tombstone_key, replaced_key = unpack(KEYS)
+local quarantine = tonumber(ARGV[2])
+local attempt = ARGV[3]
+
+-- The round of a lease that its holder has received. No abort applies to it.
+local FINAL_ROUND = MAX_TOKEN
+-- How far an offered token may be from this node's clock, in milliseconds.
+local MAX_OFFER_ERROR = 1000
 
 -- `value` is also false if the lock key is not a string.
 local value, last_token, tombstone, replaced =
   unpack(call('MGET', lock_key, last_token_key, tombstone_key, replaced_key))
 last_token = tonumber(last_token or 0)
 
-local function parse(text)
-  local id, round, token, floor, lock_delay, client = string.match(text, '^leasehold (%x+) (%d+) (%d+) (%d+) (%d+) (.*)')
-  return id and { attempt = id, round = tonumber(round), token = tonumber(token), floor = tonumber(floor),
-    lock_delay = lock_delay, client = client }
+-- Returns a field of a section of INFO. A plain search is much faster than a pattern that is tried at
+-- each position.
+local function info(section, field)
+  local _, colon = string.find(section, field .. ':', 1, true)
+  return string.match(section, '^[%w%-]+', assert(colon, 'INFO reports no ' .. field) + 1)
 end
 
--- The record of the key's owner, unless the key is free or foreign.
-local holder = value and parse(value)
-local own = holder and holder.attempt == attempt and holder
-local has_ended = tombstone == 'ended' or tombstone == 'revoked'
-
--- A full server rejects SET, unless the script has written already.
-local has_written = false
-
-local function delete()
-  call('DEL', lock_key)
-  value, has_written = false, true
-end
-
-local function strength(mark) return mark == 'revoked' and math.huge or mark == 'ended' and MAX_TOKEN or tonumber(mark) end
-
--- Sets a tombstone whose value was `old`. It is never weakened or shortened.
-local function put_tombstone(key, old, mark, ttl)
-  if old then
-    ttl = math.max(ttl, call('PTTL', key))
-    if strength(old) > strength(mark) then mark = old end
-  end
-  if not has_written then call('DEL', key) end
-  call('SET', key, mark, 'PX', int(ttl))
-end
+-- Returns the least time since the node's start. INFO reports a difference of whole seconds, which can
+-- be up to a second too high.
+local function uptime(server) return (info(server, 'uptime_in_seconds') - 1) * 1000 end

@@ -1,7 +1,4 @@
--- The node's identity, and the record in its lock key. It follows keys.lua and lua/clock.lua.
-
--- The round of a lease that its holder has received. No abort applies to it.
-local FINAL_ROUND = MAX_TOKEN
+-- The node's identity, and the record in its lock key. It follows record.lua and lua/clock.lua.
 
 -- INFO is the slowest command here. A script that only follows a vote needs neither the node's identity
 -- nor its uptime.
@@ -9,25 +6,15 @@ local operation = ARGV[1]
 local follows_vote = operation == 'confirm' or operation == 'abort'
 local server = not follows_vote and call('INFO', 'server')
 
--- A plain search is much faster than a pattern that is tried at each position.
-local function info(field)
-  local _, colon = string.find(server, field .. ':', 1, true)
-  return string.match(server, '^[%w%-]+', assert(colon, 'INFO reports no ' .. field) + 1)
-end
-
-local run_id = server and info('run_id') or ''
+local run_id = server and info(server, 'run_id') or ''
 
 local function reply(...) return { run_id, now_us, { ... } } end
 
 local stored_token = holder and holder.token
 
--- Returns the least time since the node's start. INFO reports a difference of whole seconds, which can
--- be up to a second too high.
-local function uptime() return (tonumber(info('uptime_in_seconds')) - 1) * 1000 end
-
 -- Returns a reply if the node may have lost a lease that is still valid.
 local function quarantined()
-  local remaining = quarantine - uptime()
+  local remaining = quarantine - uptime(server)
   return quarantine > 0 and remaining > 0 and reply('quarantined', remaining)
 end
 

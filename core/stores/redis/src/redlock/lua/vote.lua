@@ -8,14 +8,11 @@ local offer = next_number()
 local lock_delay = next_arg()
 local client = next_arg()
 
--- How far an offer may be from this node's clock.
-local MAX_OFFER_ERROR = 1000
-
 -- The clock stands in for tokens that the node has forgotten, and an offer may be behind it. So the node
 -- must have a last token, and must have been up for too long to have lost a recent one.
 local function accepts_offer()
   return last_token > 0 and offer - token_count >= last_token
-    and math.abs(offer - now_us) <= MAX_OFFER_ERROR * 1000 and uptime() >= 2 * MAX_OFFER_ERROR
+    and math.abs(offer - now_us) <= MAX_OFFER_ERROR * 1000 and uptime(server) >= 2 * MAX_OFFER_ERROR
 end
 
 if has_ended then return reply('cancelled') end
