@@ -62,7 +62,6 @@ impl Scripts {
         let sets = [&common, lua!("expiring_set")].concat();
         let holders = [&sets, &settings, lua!("layouts", "holders")].concat();
         let queue = [&holders, lua!("queue")].concat();
-        let acquire = [&queue, lua!("capacity", "acquire")].concat();
 
         // The shortcuts know only the plain layout.
         let is_plain = layout == "string" && config.dual.is_none();
@@ -71,17 +70,25 @@ impl Scripts {
         let early_release =
             shortcuts(lua!("shortcuts/release_thin", "shortcuts/hand_off_exclusive"));
         let early_renew = shortcuts(lua!("shortcuts/renew_thin"));
+        // An acquire also loads its release. After a NOSCRIPT, that would fall behind the client's next
+        // acquire, or not be sent again before the client exits.
+        let only_for = |name, source: &str| format!("if ARGV[1] == '{name}' then\n{source}end\n");
+        let cycle: &[&str] = &[
+            prelude,
+            &only_for("acquire", &early_acquire),
+            &only_for("release", &early_release),
+            &queue,
+            &only_for("release", lua!("release")),
+            lua!("capacity", "acquire", "acquire_one"),
+        ];
         Self {
-            acquire: Script::new(
-                "acquire",
-                &[prelude, &early_acquire, &acquire, lua!("acquire_one")],
+            acquire: Script::new("acquire", cycle),
+            convert: Script::new("convert", cycle),
+            release: Script::idempotent("release", cycle),
+            acquire_all: Script::new(
+                "acquire_all",
+                &[prelude, &queue, lua!("capacity", "acquire", "acquire_all")],
             ),
-            convert: Script::new("convert", &[prelude, &acquire, lua!("acquire_one")]),
-            release: Script::idempotent(
-                "release",
-                &[prelude, &early_release, &queue, lua!("release")],
-            ),
-            acquire_all: Script::new("acquire_all", &[prelude, &acquire, lua!("acquire_all")]),
             heartbeat: Script::idempotent("heartbeat", &[prelude, &queue, lua!("heartbeat")]),
             renew: Script::idempotent("renew", &[prelude, &early_renew, &holders, lua!("renew")]),
             transfer: Script::idempotent("transfer", &[prelude, &queue, lua!("transfer")]),

@@ -13,12 +13,13 @@ use redis::{Cmd, Value, cmd};
 use super::codec::text;
 use super::error::Failure;
 use super::keys::INTERNAL;
+use super::transport::query;
 use super::{ConnectionRole, Transport};
 
 /// Two equal shards pass the probe with a probability of one in 2^ROUTES.
 const ROUTES: usize = 32;
 const READ_SECOND_KEY: &str = "return redis.call('GET', KEYS[2])";
-const READ_WITHOUT_KEY: &str = "return 'probe'";
+const DO_NOTHING: &str = "return 0";
 const VALUE: &str = "probe";
 /// The key outlives the probe only if the connection fails.
 const KEY_TTL_MS: u64 = 60_000;
@@ -30,7 +31,10 @@ pub(super) async fn check_sharding(
     prefix: &str,
 ) -> Result<Option<Finding>> {
     let replies = transport.send(ConnectionRole::Requests, commands(env, prefix)).await?;
-    if replies.iter().filter(|reply| text(reply) == Some(VALUE)).count() == ROUTES + 1 {
+    let found = replies.iter().filter(|reply| text(reply) == Some(VALUE)).count();
+    // This is sent alone, because a proxy may close the connection.
+    let without_key = cmd("EVAL").arg((DO_NOTHING, 0)).take();
+    if found == ROUTES && query(transport, without_key).await.is_ok() {
         return Ok(None);
     }
     let fix = "behind a sharding proxy, add protocol=2 to the URL, so that a multi-lock takes one lock at a time";
@@ -57,7 +61,6 @@ fn commands(env: &Env, prefix: &str) -> Vec<Cmd> {
         let first_key = key_with_tag(route.to_string());
         commands.push(cmd("EVAL").arg((READ_SECOND_KEY, 2, first_key, &key)).take());
     }
-    commands.push(cmd("EVAL").arg((READ_WITHOUT_KEY, 0)).take());
     commands.push(cmd("DEL").arg(&key).take());
     commands
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::raw::{LeaseRef, ReleaseResponse, RenewResponse, Store, WatchResponse, default_env};
 use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, block_on};
 use leasehold_testkit::contract::MINIMAL_ACL;
@@ -178,6 +179,9 @@ fn migrate_there_and_back(offset_seconds: i64) -> Outcome {
         let (slot, _) = cluster.locate(&tag);
         cluster.begin_migration(&slot, 0, 1);
         cluster.finish_migration(&slot, 0, 1);
+        // The lock key alone must keep the lease.
+        let state = LockKeys::new("", Dialect::Plain, leases[2].name()).state;
+        assert_eq!(cluster.nodes[1].admin(&["PERSIST", &state]).integer(), 1);
         for lease in &leases {
             assert!(is_busy(&client, lease.name().as_str()), "{lease:?}");
             block_on(lease.extend(LONG_TTL)).expect("renewed");

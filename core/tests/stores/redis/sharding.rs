@@ -103,8 +103,7 @@ fn serve(mut client: &TcpStream, shards: &[SocketAddr], routing: Routing) -> io:
             continue;
         }
         if routing == Routing::Prefix && is_script && args[2] == b"0" {
-            client.write_all(b"-invalid request\r\n")?;
-            continue;
+            return Ok(());
         }
         let key = args.get(if is_script { 3 } else { 1 }).map_or(&[][..], Vec::as_slice);
         let hash: usize = match routing {

@@ -18,6 +18,8 @@
 --
 -- A mode is 'exclusive', 'shared', or '2/10' for 2 of 10 permits.
 local SHARED_MARKER = 'leasehold:shared'
+-- Keys that one script writes can expire this far apart, because the server's clock runs on meanwhile.
+local MAX_TTL_ERROR = 100
 
 local function read_key(layout_name)
   local key = { name = next_key(), layout = layouts[layout_name] }
@@ -40,18 +42,20 @@ end
 -- timestamp loses its meaning. All times of a lock are therefore on a clock that starts at the server's
 -- time, and from then on is read from the state's ttl: it shows `retained_until` when the state expires.
 local function lock_time(lock)
-  local state_ttl = lock.retained_until > 0 and call('PTTL', lock.state) or -1
-  if state_ttl < 0 then return now, false end
+  if lock.retained_until == 0 then return now, false end
+  local state_ttl = call('PTTL', lock.state)
+  local has_no_ttl = state_ttl < 0
   local state_time = lock.retained_until - state_ttl
-  if state_time <= now then return state_time, false end
 
-  -- This node's clock is behind, or a tool has shortened the state's ttl. That must not end a lease, so
-  -- the lock key has to agree.
-  local last = call('ZRANGE', lock.holders, -1, -1, 'WITHSCORES')
-  local is_held = last[1] and (lock.key.value == last[1] or lock.key.value == SHARED_MARKER)
-  if not is_held then return state_time, false end
-  local key_time = last[2] - call('PTTL', lock.key.name) - 1
-  return math.min(state_time, key_time), key_time < state_time
+  -- A tool may have shortened or removed that ttl. That must not end a lease, so the lock key has to agree.
+  local last_holder, last_expires_at = unpack(call('ZRANGE', lock.holders, -1, -1, 'WITHSCORES'))
+  local is_held = last_holder and (lock.key.value == last_holder or lock.key.value == SHARED_MARKER)
+  local key_ttl = is_held and call('PTTL', lock.key.name) or -1
+  if key_ttl >= 0 then
+    local key_time = last_expires_at - key_ttl - 1
+    if key_time + MAX_TTL_ERROR < state_time then return key_time, true end
+  end
+  return has_no_ttl and now or state_time, false
 end
 
 -- Reads a lock without changing it. `lock.thin` is its holder if it has the thin form.

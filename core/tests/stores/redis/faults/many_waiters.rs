@@ -6,12 +6,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join;
 use leasehold::raw::queue::{AcquireResponse, QueueBackend};
 use leasehold::raw::{
     AcquireRequest, AttemptId, BatchMode, BootTime, Env, LeaseRef, QueueOptions, ReleaseResponse,
 };
 use leasehold::{Lease, LockMode, Name, ReleaseStatus, Result, block_on};
-use leasehold_testkit::backend::redis_at;
+use leasehold_testkit::backend::{queued_together, redis_at};
 use leasehold_testkit::{Process, binary};
 
 use super::fixture::{Fixture, LONG_TTL, Test, eventually, now, report, test};
@@ -25,6 +26,7 @@ pub(super) const TESTS: &[Test] = &[
     test("concurrent_acquires_wait_independently", concurrent_acquires_wait_independently),
     test("large_multi_lock_is_one_request", large_multi_lock_is_one_request),
     test("uncontended_cycle_is_two_requests", uncontended_cycle_is_two_requests),
+    test("first_release_precedes_next_acquire", first_release_precedes_next_acquire),
     test("renewals_are_pipelined", renewals_are_pipelined),
 ];
 
@@ -107,6 +109,15 @@ fn uncontended_cycle_is_two_requests(fixture: &Fixture<'_>) {
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
     assert_eq!(fixture.server.commandstats()["evalsha"].0, 2 * CYCLES);
+}
+
+/// The server has never run a release.
+fn first_release_precedes_next_acquire(fixture: &Fixture<'_>) {
+    fixture.server.admin(&["SCRIPT", "FLUSH"]);
+    let lock = || fixture.client.lock("again").ttl(LONG_TTL);
+    let lease = lock().acquire_blocking().expect("acquire");
+    let (_, next) = queued_together([join(lease.release(), lock().try_acquire())]).remove(0);
+    assert!(next.expect("a response").is_ok());
 }
 
 /// Holds 1,000 leases, each with its own renewal jitter, for one ttl.
@@ -342,7 +353,6 @@ fn count_commands(fixture: &Fixture<'_>, waiters: usize, direct_handoff: bool) -
     let store = redis_at(&fixture.server.url(), |_| {});
     let mut queue =
         block_on(Queue::new(&*store, &env, waiters, direct_handoff)).expect("fill the queue");
-    block_on(queue.hand_off(&*store, &env, 1)).expect("load the script");
     fixture.server.reset_stats();
     block_on(queue.hand_off(&*store, &env, 20)).expect("hand off");
     let mut stats = fixture.server.commandstats();
