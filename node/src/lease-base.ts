@@ -166,8 +166,7 @@ export abstract class LeaseBase implements AsyncDisposable {
    * ```
    */
   async release(): Promise<ReleaseStatus> {
-    const operation = this.startRelease();
-    const pending = awaitDone(operation);
+    const { operation, pending } = this.startRelease();
     if (pending !== undefined) {
       await pending;
     }
@@ -189,10 +188,12 @@ export abstract class LeaseBase implements AsyncDisposable {
   }
 
   /** @internal */
-  startRelease(): Operation {
+  startRelease(): { operation: Operation; pending: Promise<void> | undefined } {
     const operation = table.release(this.native.id);
+    // First, because a loss listener may drain the completion queue.
+    const pending = awaitDone(operation);
     this.markEnded();
-    return operation;
+    return { operation, pending };
   }
 
   /** @internal */

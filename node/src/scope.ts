@@ -1,7 +1,6 @@
 /** Runs callbacks under leases. */
 
 import { forwardAbort, throwIfAborted } from "./abort.js";
-import { awaitDone } from "./dispatcher.js";
 import { openFrame, runInFrame } from "./enclosing.js";
 import { LockLostError } from "./errors.js";
 import type { LeaseBase } from "./lease-base.js";
@@ -70,9 +69,9 @@ export async function runWithLease<L extends LeaseBase, T>(
     throw name === "AbortError" && cause instanceof LockLostError ? cause : error;
   }
   frame.lease = undefined;
-  const release = lease.startRelease();
-  await awaitDone(release);
-  if (lease.takeStatus(release) === "lost") {
+  const { operation, pending } = lease.startRelease();
+  await pending;
+  if (lease.takeStatus(operation) === "lost") {
     throw lease.lostError();
   }
   return result;
