@@ -6,8 +6,6 @@ import matplotlib.pyplot as plt
 
 ROOT = Path(__file__).parents[1]
 LINES = (ROOT / "bench/README.md").read_text().splitlines()
-# The number of waiters with which the other libraries are measured.
-WAITERS = "100"
 
 # A label, and the figures of leasehold and of what it is compared with.
 Pair = tuple[str, list[str], list[str]]
@@ -64,15 +62,14 @@ UNCONTENDED = {
     1: "Free locks, 64 tasks: cycles per second\n(0.5 ms round trip)",
 }
 CONTENDED = {
-    2: f"One lock, {WAITERS} waiters: grants per second\n(loopback)",
-    4: f"One lock, {WAITERS} waiters: longest wait in ms\n(loopback, lower is better)",
+    0: "One lock, 8 processes: grants per second\n(held for 2 ms, 0.5 ms round trip)",
+    1: "One lock, 8 processes: p99 wait in ms\n(lower is better)",
 }
 languages = [row for row in read_table("cycles per second") if row[1] != "two raw scripts"]
-contention = [row for row in read_table("one lock on") if row[3] == WAITERS]
 draw(
     "benchmark.png",
     "other library",
+    (pair_up(read_table("8 processes")), CONTENDED),
     (pair_up(languages), UNCONTENDED),
-    (pair_up(contention), CONTENDED),
 )
 draw("benchmark-stores.png", "raw protocol", (pair_up(read_table("store")), UNCONTENDED))

@@ -1,8 +1,9 @@
 //! Measures uncontended acquire/release cycles, and prints tables of the overhead of metrics, of languages and of
-//! stores. A further table is about one contended lock. See `bench/README.md`.
+//! stores. Two further tables are about one contended lock. See `bench/README.md`.
 
 mod contention;
 mod metrics;
+mod processes;
 mod rust;
 mod servers;
 mod stores;
@@ -21,6 +22,7 @@ type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Resu
 
 const ROUND_TRIP: Duration = Duration::from_micros(500);
 const COLUMNS: &str = "0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks";
+const RATIO_COLUMNS: &str = "leasehold's ratio, 1 task | 64 tasks";
 
 #[derive(Parser)]
 struct Arguments {
@@ -33,6 +35,9 @@ struct Arguments {
     /// Measures only these stores or languages, for example `etcd,MySQL,Node`.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Runs as the Rust worker of the table `processes`.
+    #[arg(long, hide = true)]
+    contender: bool,
     /// The tables to print. The default is all of them.
     #[arg(value_enum)]
     tables: Vec<Table>,
@@ -47,6 +52,7 @@ impl Arguments {
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Table {
+    Processes,
     Metrics,
     Languages,
     Limiters,
@@ -60,11 +66,11 @@ type Group = (&'static str, fn() -> Result<Runner>, &'static [&'static str]);
 
 const LOCKS: &[Group] = &[
     ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
-    ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
-    ("Python asyncio", || Worker::python("asyncio"), &["leasehold", "redis-py"]),
+    ("Python threads", || Ok(Worker::python("threads")?.into_runner()), &["leasehold", "redis-py"]),
+    ("Python asyncio", || Ok(Worker::python("asyncio")?.into_runner()), &["leasehold", "redis-py"]),
     (
         "Node",
-        Worker::node,
+        || Ok(Worker::node()?.into_runner()),
         &[
             "leasehold",
             "redis-semaphore",
@@ -73,16 +79,24 @@ const LOCKS: &[Group] = &[
             "redlock+pipelining",
         ],
     ),
-    ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
-    ("Go", Worker::go, &["leasehold", "redsync"]),
-    ("Swift", Worker::swift, &["leasehold"]),
-    ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
+    (
+        "JVM threads",
+        || Ok(Worker::jvm()?.into_runner()),
+        &["leasehold", "Redisson", "Redisson-fenced"],
+    ),
+    ("Go", || Ok(Worker::go()?.into_runner()), &["leasehold", "redsync"]),
+    ("Swift", || Ok(Worker::swift()?.into_runner()), &["leasehold"]),
+    ("WebAssembly on ioredis", || Ok(Worker::wasm()?.into_runner()), &["leasehold"]),
 ];
 const LIMITERS: &[Group] = &[
-    ("Python threads", || Worker::python("threads"), &["leasehold-limiter", "limits"]),
+    (
+        "Python threads",
+        || Ok(Worker::python("threads")?.into_runner()),
+        &["leasehold-limiter", "limits"],
+    ),
     (
         "Node",
-        Worker::node,
+        || Ok(Worker::node()?.into_runner()),
         &["leasehold-limiter", "rate-limiter-flexible", "rate-limiter-flexible+pipelining"],
     ),
 ];
@@ -124,6 +138,9 @@ impl Target {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
+    if arguments.contender {
+        return rust::contend();
+    }
     let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis))?;
     let delay = calibrate(server.address())?;
     let redis = Target::new("redis://HOSTS", &[server.address()], delay);
@@ -133,6 +150,7 @@ fn main() -> Result<()> {
     );
     let selected = |table: &&Table| arguments.tables.is_empty() || arguments.tables.contains(table);
     Table::value_variants().iter().filter(selected).try_for_each(|table| match table {
+        Table::Processes => processes::report(&redis.delayed, &server, &arguments),
         Table::Metrics => metrics::report(&redis.loopback, &arguments),
         Table::Languages => compare("cycles", LOCKS, &redis, &server, &arguments),
         Table::Limiters => compare("decisions", LIMITERS, &redis, &server, &arguments),
@@ -148,14 +166,23 @@ fn compare(
     server: &RedisServer,
     arguments: &Arguments,
 ) -> Result<()> {
-    println!("| {unit} per second | | {COLUMNS} | server µs each |\n|---|---|--:|--:|--:|--:|--:|");
+    println!(
+        "| {unit} per second | | {COLUMNS} | server µs each | {RATIO_COLUMNS} |\n|---|---|--:|--:|--:|--:|--:|--:|--:|"
+    );
     for &(label, start, implementations) in groups.iter().filter(|it| arguments.includes(it.0)) {
         let Ok(mut run) = start().inspect_err(|error| eprintln!("skipped {label}: {error}")) else {
             continue;
         };
         let cpu_time = || cpu_time(server);
-        for row in measure_rows(&mut run, implementations, redis, &cpu_time, arguments)? {
-            println!("| {label} | {} | {} | {:.0} |", row.name, row.rates(), row.server_micros());
+        let rows = measure_rows(&mut run, implementations, redis, &cpu_time, arguments)?;
+        for row in &rows {
+            let ratios = row.ratios_of(&rows[0]);
+            println!(
+                "| {label} | {} | {} | {:.0} | {ratios} |",
+                row.name,
+                row.rates(),
+                row.server_micros()
+            );
         }
     }
     println!();
@@ -181,37 +208,62 @@ fn calibrate(redis: SocketAddr) -> Result<Duration> {
     Ok(delay)
 }
 
-/// The medians of one implementation, for each column.
+/// The measurements of one implementation, for each column.
 struct Row<'a> {
     name: &'a str,
     cells: [Cell; 4],
 }
 
-#[derive(Clone, Copy)]
+/// The figures of each round.
+#[derive(Clone, Default)]
 struct Cell {
-    rate: f64,
+    rates: Vec<f64>,
     /// The server's CPU time per cycle.
-    server_micros: f64,
+    server_micros: Vec<f64>,
+}
+
+impl Cell {
+    fn rate(&self) -> f64 {
+        median(self.rates.clone())
+    }
 }
 
 impl Row<'_> {
     fn rates(&self) -> String {
-        self.cells.map(|cell| format!("{:.0}", cell.rate)).join(" | ")
+        self.cells.each_ref().map(|cell| format!("{:.0}", cell.rate())).join(" | ")
+    }
+
+    /// Returns the cells of [`RATIO_COLUMNS`].
+    fn ratios_of(&self, leasehold: &Self) -> String {
+        [0, 1]
+            .map(|column| ratio_range(&leasehold.cells[column].rates, &self.cells[column].rates))
+            .join(" | ")
     }
 
     /// Returns the figure for 64 tasks behind the proxy.
     fn server_micros(&self) -> f64 {
-        self.cells[1].server_micros
+        median(self.cells[1].server_micros.clone())
     }
 
     /// Takes the cells in which another setting of the same library is faster.
-    fn improve(&mut self, setting: &Self) {
+    fn improve(&mut self, setting: Self) {
         for (cell, other) in self.cells.iter_mut().zip(setting.cells) {
-            if other.rate > cell.rate {
+            if other.rate() > cell.rate() {
                 *cell = other;
             }
         }
     }
+}
+
+/// Returns the least and the greatest ratio of two figures of one round, or nothing for leasehold's own row.
+fn ratio_range(leasehold: &[f64], other: &[f64]) -> String {
+    if std::ptr::eq(leasehold, other) {
+        return String::new();
+    }
+    let mut ratios: Vec<_> =
+        leasehold.iter().zip(other).map(|(first, second)| first / second).collect();
+    ratios.sort_by(f64::total_cmp);
+    format!("{:.2}–{:.2}", ratios[0], ratios[ratios.len() - 1])
 }
 
 /// Returns a row for each library. The implementations alternate within each round, because the speed of a
@@ -224,7 +276,7 @@ fn measure_rows<'a>(
     arguments: &Arguments,
 ) -> Result<Vec<Row<'a>>> {
     let duration = Duration::from_millis(arguments.millis);
-    let mut samples = vec![<[Vec<Cell>; 4]>::default(); implementations.len()];
+    let mut samples = vec![<[Cell; 4]>::default(); implementations.len()];
     for round in 0..=arguments.rounds {
         let duration = if round == 0 { 3 * duration } else { duration };
         for (column, (url, tasks)) in target.columns().into_iter().enumerate() {
@@ -232,19 +284,18 @@ fn measure_rows<'a>(
                 let before = cpu_time();
                 let rate = run(&Job { implementation, url, tasks, duration })?;
                 let server_micros = 1e6 * (cpu_time() - before) / (rate * duration.as_secs_f64());
-                row[column].extend((round > 0).then_some(Cell { rate, server_micros }));
+                if round > 0 {
+                    row[column].rates.push(rate);
+                    row[column].server_micros.push(server_micros);
+                }
             }
         }
     }
-    let medians = |cells: Vec<Cell>| Cell {
-        rate: median(cells.iter().map(|cell| cell.rate).collect()),
-        server_micros: median(cells.iter().map(|cell| cell.server_micros).collect()),
-    };
     let mut rows: Vec<Row<'_>> = Vec::new();
     for (name, cells) in implementations.iter().zip(samples) {
-        let row = Row { name, cells: cells.map(medians) };
+        let row = Row { name, cells };
         match rows.last_mut().filter(|_| name.contains('+')) {
-            Some(library) => library.improve(&row),
+            Some(library) => library.improve(row),
             None => rows.push(row),
         }
     }

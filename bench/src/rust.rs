@@ -13,6 +13,7 @@ use redis::Script;
 use crate::{Job, Result, Runner, median};
 
 const TTL: Duration = Duration::from_secs(30);
+const HOLD_TIME: Duration = Duration::from_millis(2);
 const ACQUIRE: &str = "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 30000)";
 const RELEASE: &str = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1])";
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS raw (name VARCHAR(100) PRIMARY KEY)";
@@ -39,6 +40,50 @@ pub(crate) fn runner() -> Result<Runner> {
             }
         })
     }))
+}
+
+/// Runs as a [worker](crate::worker) that only contends.
+pub(crate) fn contend() -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    println!("ready");
+    for line in std::io::stdin().lines() {
+        let line = line?;
+        let [implementation, url, _, millis] = line.split(' ').collect::<Vec<_>>()[..] else {
+            return Err(format!("unknown job {line:?}").into());
+        };
+        let duration = Duration::from_millis(millis.parse()?);
+        println!("{}", runtime.block_on(measure_waits(implementation, url, duration))?.join(" "));
+    }
+    Ok(())
+}
+
+async fn measure_waits(implementation: &str, url: &str, duration: Duration) -> Result<Vec<String>> {
+    // Both connect on first use.
+    let client = leasehold::connect(url)?;
+    let mut manager = rslock::LockManager::new(vec![url]);
+    if implementation.ends_with("+1ms") {
+        // It sleeps for a random number of whole milliseconds below this, so for 1 ms on average.
+        manager.set_retry(u32::MAX, Duration::from_millis(3));
+    }
+    let mut waits = Vec::new();
+    let start = Instant::now();
+    while start.elapsed() < duration {
+        let began = Instant::now();
+        let mut hold = || {
+            waits.push(began.elapsed().as_secs_f64().to_string());
+            std::thread::sleep(HOLD_TIME);
+        };
+        if implementation == "leasehold" {
+            let lease = client.lock("hot").ttl(TTL).await?;
+            hold();
+            lease.release().await;
+        } else {
+            let guard = manager.acquire("hot", TTL).await?;
+            hold();
+            guard.release().await;
+        }
+    }
+    Ok(waits)
 }
 
 /// Returns the median time of a Redis `PING`.

@@ -7,14 +7,16 @@ use leasehold_testkit::server::{
     RedisServer, RedisSetup, ServerKind, SqlKind, SqlServer, ZooKeeperEnsemble, ZooKeeperSetup,
 };
 
-use crate::{Arguments, COLUMNS, Job, Result, Target, measure_rows, rust, servers};
+use crate::{Arguments, COLUMNS, Job, RATIO_COLUMNS, Result, Target, measure_rows, rust, servers};
 
 /// With this one-way delay, the time of a cycle is almost entirely round trips.
 const SLOW_DELAY: Duration = Duration::from_millis(15);
 
 /// Prints the table. `delay` is the proxy's one-way delay for the main figures.
 pub(crate) fn compare(delay: Duration, arguments: &Arguments) -> Result<()> {
-    println!("| store | | {COLUMNS} | round trips per cycle |\n|---|---|--:|--:|--:|--:|--:|");
+    println!(
+        "| store | | {COLUMNS} | round trips per cycle | {RATIO_COLUMNS} |\n|---|---|--:|--:|--:|--:|--:|--:|--:|"
+    );
     let rows = |label, url, addresses: &[SocketAddr], raw| {
         if !arguments.includes(label) {
             return Ok(());
@@ -56,12 +58,14 @@ fn print_rows(
     arguments: &Arguments,
 ) -> Result<()> {
     let (mut run, implementations) = (rust::runner()?, ["leasehold", raw]);
-    for row in measure_rows(&mut run, &implementations, &target, &|| 0.0, arguments)? {
+    let rows = measure_rows(&mut run, &implementations, &target, &|| 0.0, arguments)?;
+    for row in &rows {
+        let ratios = row.ratios_of(&rows[0]);
         let implementation = row.name;
         let duration = Duration::from_secs(1);
         let rate = run(&Job { implementation, url: &slow.delayed, tasks: 1, duration })?;
         let round_trips = 1.0 / (rate * 2.0 * SLOW_DELAY.as_secs_f64());
-        println!("| {label} | {implementation} | {} | {round_trips:.0} |", row.rates());
+        println!("| {label} | {implementation} | {} | {round_trips:.0} | {ratios} |", row.rates());
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ import redis.asyncio
 import leasehold
 
 TTL = 30
+HOLD_TIME = 0.002
 # Permits per second. No task reaches this limit.
 LIMIT = 100_000
 USES_ASYNCIO = sys.argv[1] == "asyncio"
@@ -23,7 +24,8 @@ def lock_factory(implementation, url):
     if implementation == "leasehold":
         return functools.partial(leasehold.connect(url).lock, ttl=TTL)
     module = redis.asyncio if USES_ASYNCIO else redis
-    return functools.partial(module.from_url(url).lock, timeout=TTL)
+    retry = {"sleep": 0.001} if implementation.endswith("+1ms") else {}
+    return functools.partial(module.from_url(url).lock, timeout=TTL, **retry)
 
 
 @functools.cache
@@ -66,11 +68,24 @@ async def run_tasks(make_lock, names, deadline):
     return sum(await asyncio.gather(*map(loop, names)))
 
 
+def contend(make_lock, seconds):
+    waits = []
+    deadline = time.perf_counter() + seconds
+    while (began := time.perf_counter()) < deadline:
+        with make_lock("hot"):
+            waits.append(time.perf_counter() - began)
+            time.sleep(HOLD_TIME)
+    return waits
+
+
 def main():
     event_loop = asyncio.new_event_loop()
     print("ready", flush=True)
     for line in sys.stdin:
         implementation, url, tasks, millis = line.split()
+        if tasks == "contend":
+            print(*contend(lock_factory(implementation, url), int(millis) / 1000), flush=True)
+            continue
         names = [f"bench:{index}" for index in range(int(tasks))]
         start = time.perf_counter()
         job = names, start + int(millis) / 1000
