@@ -86,13 +86,13 @@ def test_cancel_between_grant_and_delivery(
     lease."""
 
     async def main() -> None:
-        lock = client.lock("a")
-        async with lock as held:
-            task = asyncio.create_task(acquire(client.lock("a")))
-            while client.inspect("a").waiter_count == 0:
-                await asyncio.sleep(0)
-            token = held.fencing_token
-        # Poll without yielding to the loop, so that the task cannot run.
+        held = await client.lock("a").acquire_async()
+        task = asyncio.create_task(acquire(client.lock("a")))
+        while client.inspect("a").waiter_count == 0:
+            await asyncio.sleep(0)
+        token = held.fencing_token
+        # Release and poll without yielding to the loop, so that the task cannot run.
+        held.release()
         eventually(lambda: holder_token(client) not in (None, token), "the waiter's grant")
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
