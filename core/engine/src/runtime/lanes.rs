@@ -15,28 +15,33 @@ use crate::{Error, ErrorKind, Result};
 
 type Responder<R> = oneshot::Sender<Result<R>>;
 
-const MAX_BATCH: usize = 500;
+const DEFAULT_MAX_BATCH: usize = 500;
 
 type Pending<Q, R> = Vec<(Q, Responder<R>)>;
 
 /// Runs one batch per key at a time. The requests that arrive meanwhile form the next batch.
 pub struct Lanes<K, Q, R> {
     lanes: Arc<Mutex<HashMap<K, Pending<Q, R>>>>,
+    max_batch: usize,
     /// How long a batch may go on after one of its callers has left.
     max_overrun: Option<Duration>,
 }
 
 impl<K, Q, R> Default for Lanes<K, Q, R> {
     fn default() -> Self {
-        Self { lanes: Arc::default(), max_overrun: None }
+        Self::with_max_batch(DEFAULT_MAX_BATCH)
     }
 }
 
 impl<K, Q, R> Lanes<K, Q, R> {
+    pub(crate) fn with_max_batch(max_batch: usize) -> Self {
+        Self { lanes: Arc::default(), max_batch, max_overrun: None }
+    }
+
     /// Creates lanes for requests that must not be sent long after their cancellation. A batch is
     /// dropped `max_overrun` after one of its callers has left, and the others get no response.
     pub fn with_max_overrun(max_overrun: Duration) -> Self {
-        Self { lanes: Arc::default(), max_overrun: Some(max_overrun) }
+        Self { max_overrun: Some(max_overrun), ..Self::default() }
     }
 }
 
@@ -64,10 +69,11 @@ impl<K: Clone + Eq + Hash + Send + 'static, Q: Send + 'static, R: Send + 'static
         drop(lanes);
         if !is_running {
             let mut lane = Lane { lanes: Arc::clone(&self.lanes), key: Some(key) };
+            let max_batch = self.max_batch;
             let max_overrun = self.max_overrun;
             let task_env = env.clone();
             env.spawn(Box::pin(async move {
-                while let Some((requests, mut senders)) = lane.next_batch() {
+                while let Some((requests, mut senders)) = lane.next_batch(max_batch) {
                     let overrun = overrun(&task_env, &mut senders, max_overrun);
                     let responses = run_unless(overrun, run(requests)).await;
                     respond(senders, responses.unwrap_or_else(|()| Err(Error::no_response())));
@@ -107,7 +113,7 @@ struct Lane<K: Eq + Hash, Q, R> {
 
 impl<K: Eq + Hash, Q, R> Lane<K, Q, R> {
     /// Takes the next batch, or ends the lane if there is none.
-    fn next_batch(&mut self) -> Option<(Vec<Q>, Vec<Responder<R>>)> {
+    fn next_batch(&mut self, max_batch: usize) -> Option<(Vec<Q>, Vec<Responder<R>>)> {
         let mut lanes = lock(&self.lanes);
         let pending = lanes.get_mut(self.key.as_ref()?)?;
         pending.retain(|(_, sender)| !sender.is_closed());
@@ -115,7 +121,7 @@ impl<K: Eq + Hash, Q, R> Lane<K, Q, R> {
             lanes.remove(&self.key.take()?);
             return None;
         }
-        Some(pending.drain(..pending.len().min(MAX_BATCH)).unzip())
+        Some(pending.drain(..pending.len().min(max_batch)).unzip())
     }
 }
 

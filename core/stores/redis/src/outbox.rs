@@ -19,8 +19,9 @@ use super::scripts::script_name;
 /// 32 MiB for it, or 8 MiB for a minute (`client-output-buffer-limit`).
 const WINDOW_KIB: u32 = 8 * 1024;
 const ENTRY_KIB: u32 = (KvEntry::MAX_VALUE >> 10) as u32 + 1;
-/// Far more than most replies have, so that the window also bounds the number of requests in flight.
-const REQUEST_KIB: u32 = 32;
+/// Far more than most replies have, so that the window also bounds the number of requests in flight, to 128.
+/// With more, a slow server would grant a burst faster than the engine renews its late grants.
+const REQUEST_KIB: u32 = 64;
 
 struct Request {
     commands: Vec<Cmd>,

@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
-
 use super::QueueBackend;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Lanes, within_limit};
@@ -21,13 +19,12 @@ const MAX_BATCH: usize = 128;
 pub(super) struct LateGrants {
     env: Env,
     backend: Arc<dyn QueueBackend>,
-    room: Semaphore,
     lane: Lanes<(), LeaseRef, (BootTime, RenewResponse)>,
 }
 
 impl LateGrants {
     pub(super) fn new(backend: Arc<dyn QueueBackend>, env: &Env) -> Self {
-        Self { env: env.clone(), backend, room: Semaphore::new(MAX_BATCH), lane: Lanes::default() }
+        Self { env: env.clone(), backend, lane: Lanes::with_max_batch(MAX_BATCH) }
     }
 
     /// Returns whether the watchdog would have renewed a lease that was requested at `sent`.
@@ -37,7 +34,6 @@ impl LateGrants {
 
     /// Extends `grant`. It stays as it is after a failure, and expires if the store no longer has it.
     pub(super) async fn renew(&self, request: &AcquireRequest, grant: &mut Grant) {
-        let _room = self.room.acquire().await;
         let env = self.env.clone();
         let backend = Arc::clone(&self.backend);
         let run = move |leases| renew_all(env.clone(), Arc::clone(&backend), leases);
