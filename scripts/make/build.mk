@@ -134,7 +134,7 @@ place-wasm: bindings/wasm/node_modules/ready
 	fi
 
 place-swift:
-	@if $(TOOLCHAIN) swift; then bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); fi
+	@if $(TOOLCHAIN) swift; then bindings/swift/scripts/swift build $(NATIVE) $(if $(filter dev,$(PROFILE)),debug,release); fi
 
 place-go:
 	@if $(TOOLCHAIN) go; then $(GO) build $(NATIVE); fi
